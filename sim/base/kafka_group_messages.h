@@ -109,18 +109,23 @@ struct JoinGroup {
     }
 };
 
-// What consumers put into JoinGroup (topic names) and SyncGroup (partitions by topic), in version 0.
-template <class Item>
-struct ConsumerPayload {
-    std::vector<Item> topics = {};
+// What consumers put into JoinGroup and SyncGroup, in version 0 or 1.
+struct Subscription {
+    std::vector<std::string> topics = {};
     ByteVector user_data = {};
+    std::int16_t version = 0;
+    Topics<std::int32_t> owned = {};
     void code(Coder& io) {
-        io.unused<std::int16_t>(0);  // version
-        io(topics, user_data);
+        io(version, topics, user_data);
+        if (version >= 1) io(owned);
     }
 };
-using Subscription = ConsumerPayload<std::string>;
-using Assignment = ConsumerPayload<ByTopic<std::int32_t>>;
+struct Assignment {
+    Topics<std::int32_t> topics = {};
+    ByteVector user_data = {};
+    std::int16_t version = 0;
+    void code(Coder& io) { io(version, topics, user_data); }
+};
 
 struct SyncGroup {
     static constexpr Api API = {"SyncGroup", 14, 0, 5, 4};
@@ -221,10 +226,11 @@ struct OffsetFetch {
     struct Asked {
         std::string group = {};
         std::optional<Topics<std::int32_t>> topics = {};
+        NullableString member_id = {};
+        std::int32_t epoch = -1;
         void code(Coder& io) {
             io(group);
-            io.unused<NullableString>(9);    // member id
-            io.unused<std::int32_t>(9, -1);  // member epoch
+            io.since(9, member_id, epoch);
             io(topics);
         }
     };

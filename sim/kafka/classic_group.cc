@@ -203,14 +203,28 @@ NullableString ClassicGroup::member_in_race(Duration margin) const {
 }
 
 void ClassicGroup::reload(MonoTime now) {
+    resume_stored(now);
+    for (auto& [id, member] : current_.members)
+        member.token = 0;
+}
+
+void ClassicGroup::replace(const Generation& next, MonoTime now) {
+    for (auto& [id, member] : current_.members)
+        refuse_waiting(member, REBALANCE_IN_PROGRESS);
+    stored_ = next;
+    resume_stored(now);
+}
+
+void ClassicGroup::resume_stored(MonoTime now) {
     current_ = stored_.value_or(Generation());
     invited_.clear();
     delay_ends_at_ = NEVER;
-    for (auto& [id, member] : current_.members) {
+    for (auto& [id, member] : current_.members)
         member.heard_at = now;
-        member.token = 0;
-    }
     enter(current_.members.empty() ? Phase::EMPTY : Phase::STABLE, now);
+    if (phase_ == Phase::EMPTY || !current_.leader.empty()) return;
+    current_.protocol = elect_protocol();
+    enter(Phase::JOINING, now);
 }
 
 DescribeGroups::Group ClassicGroup::describe(const std::string& name) const {

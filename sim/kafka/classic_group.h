@@ -16,6 +16,9 @@ using RequestId = std::uint64_t;  // from 1
 struct GroupRules {
     Duration initial_delay = {};
     std::size_t member_count_max = 0;
+    // With group.protocol=consumer.
+    Duration session_timeout = seconds(45);
+    Duration heartbeat_interval = seconds(5);
 };
 
 // The responses that are due.
@@ -71,6 +74,8 @@ class ClassicGroup {
     NullableString member_in_race(Duration margin) const;
     // A new leader goes on from the last generation that was stored.
     void reload(MonoTime now);
+    // The group changes its protocol. Those that wait must join again.
+    void replace(const Generation& next, MonoTime now);
 
     Phase phase() const { return phase_; }
     const Generation& current() const { return current_; }
@@ -90,6 +95,7 @@ class ClassicGroup {
     void resume_instance(const std::string& old_id, const Arrival& arrival);
     void refuse_waiting(Member& member, std::int16_t error);
     bool remove_if(const std::function<bool(const Member&)>& is_gone);
+    void resume_stored(MonoTime now);
     void enter(Phase phase, MonoTime now);
     void begin_rebalance(MonoTime now);
     void try_to_end_joining(MonoTime now);

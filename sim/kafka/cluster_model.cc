@@ -19,7 +19,27 @@ bool reserves(const Permissions& rights, const std::string& group) {
 
 }  // namespace
 
+bool ModelGroup::is_empty() const {
+    return modern ? modern->members().empty() : classic.phase() == ClassicGroup::Phase::EMPTY;
+}
+
+std::int16_t ModelGroup::heartbeat(const Membership& claim, MonoTime now) {
+    return modern ? modern->heartbeat(claim, now) : classic.heartbeat(claim, now);
+}
+
+std::int16_t ModelGroup::leave(const LeaveGroup::Member& name, MonoTime now) {
+    return modern ? modern->leave(name) : classic.leave(name, now);
+}
+
+void ModelGroup::settle_protocol(MonoTime now) {
+    if (const auto generation = modern ? modern->hand_back() : std::nullopt) {
+        classic.replace(*generation, now);
+        modern.reset();
+    }
+}
+
 Names ModelGroup::subscriptions() const {
+    if (modern) return modern->subscriptions();
     Names names;
     for (const auto& [id, member] : classic.current().members)
         names.merge(topics_in(member.request));
@@ -133,10 +153,48 @@ ModelGroup& ClusterModel::find_or_add_group(const std::string& name) {
     return groups.try_emplace(name, ModelGroup{{rules, outbox}}).first->second;
 }
 
+ModernGroup* ClusterModel::find_modern(const std::string& name) {
+    ModelGroup* group = find_group(name);
+    return group != nullptr && group->modern ? &*group->modern : nullptr;
+}
+
+const ModernGroup::Member* ClusterModel::find_modern_member(const Membership& claim) {
+    const ModernGroup* group = find_modern(claim.group);
+    return group != nullptr && group->members().contains(claim.member_id)
+               ? &group->members().at(claim.member_id)
+               : nullptr;
+}
+
+ConsumerGroupHeartbeat::Response ClusterModel::beat(const ConsumerGroupHeartbeat& request,
+                                                    const ModernGroup::Interest& interest,
+                                                    const ModernGroup::Arrival& arrival) {
+    const std::string& name = request.member.group;
+    if (ModernGroup* modern = find_modern(name)) {
+        auto response = modern->beat(request, interest, arrival);
+        groups.at(name).settle_protocol(arrival.at);
+        return response;
+    }
+    if (request.member.generation != ConsumerGroupHeartbeat::JOINS) return {UNKNOWN_MEMBER_ID};
+    ModernGroup modern(rules, [this](const std::string& topic) {
+        return topics.contains(topic)
+                   ? static_cast<std::int32_t>(topics.at(topic).partitions.size())
+                   : 0;
+    });
+    if (groups.contains(name) && !modern.take_over(groups.at(name).classic.current(), arrival.at))
+        return {GROUP_ID_NOT_FOUND};
+    auto response = modern.beat(request, interest, arrival);
+    if (response.error != NO_ERROR) return response;
+    ModelGroup& group = find_or_add_group(name);
+    group.classic.replace({}, arrival.at);
+    group.modern = std::move(modern);
+    return response;
+}
+
 MonoTime ClusterModel::next_deadline() const {
     MonoTime next = NEVER;
     for (const auto& [name, group] : groups)
-        next = std::min(next, group.classic.next_deadline());
+        next = std::min(
+            next, group.modern ? group.modern->next_deadline() : group.classic.next_deadline());
     return next;
 }
 
@@ -144,6 +202,8 @@ void ClusterModel::reach_deadline() {
     const MonoTime next = next_deadline();
     for (auto& [name, group] : groups) {
         if (group.classic.next_deadline() == next) group.classic.reach_deadline();
+        if (group.modern && group.modern->next_deadline() == next) group.modern->reach_deadline();
+        group.settle_protocol(next);
     }
 }
 
@@ -151,8 +211,10 @@ void ClusterModel::reload_groups(MonoTime now) {
     std::erase_if(groups, [](const auto& each) {
         return !each.second.has_committed && !each.second.classic.is_stored();
     });
-    for (auto& [name, group] : groups)
+    for (auto& [name, group] : groups) {
         group.classic.reload(now);
+        if (group.modern) group.modern->reload(now);
+    }
 }
 
 }  // namespace mortar::sim::kafka_wire

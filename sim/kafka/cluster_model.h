@@ -4,12 +4,9 @@
 
 #include "core/base/permissions.h"
 #include "sim/base/kafka_batch.h"
-#include "sim/kafka/classic_group.h"
+#include "sim/kafka/modern_group.h"
 
 namespace mortar::sim::kafka_wire {
-
-using Names = std::set<std::string>;
-using TopicPartition = std::pair<std::string, std::int32_t>;
 
 struct ModelPartition {
     std::vector<Record> records;              // by offset, with the deleted ones
@@ -29,8 +26,14 @@ struct ModelGroup {
     ClassicGroup classic;
     std::map<TopicPartition, OffsetFetch::Committed> offsets = {};
     bool has_committed = false;
+    std::optional<ModernGroup> modern = {};  // `classic` is empty meanwhile
 
     Names subscriptions() const;
+    bool is_empty() const;
+    std::int16_t heartbeat(const Membership& claim, MonoTime now);
+    std::int16_t leave(const LeaveGroup::Member& name, MonoTime now);
+    // After each request or deadline that may have changed the members.
+    void settle_protocol(MonoTime now);
 };
 
 // What a request needs for a topic. MOVE is either CONSUME or ADMINISTER.
@@ -60,6 +63,11 @@ struct ClusterModel {
     ModelPartition& partition(const TopicPartition& which);
     ModelGroup* find_group(const std::string& name);
     ModelGroup& find_or_add_group(const std::string& name);
+    ModernGroup* find_modern(const std::string& name);
+    const ModernGroup::Member* find_modern_member(const Membership& claim);
+    ConsumerGroupHeartbeat::Response beat(const ConsumerGroupHeartbeat& request,
+                                          const ModernGroup::Interest& interest,
+                                          const ModernGroup::Arrival& arrival);
 
     MonoTime next_deadline() const;
     void reach_deadline();

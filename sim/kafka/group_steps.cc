@@ -5,8 +5,6 @@
 
 namespace mortar::sim::kafka_wire {
 
-namespace {
-
 std::int32_t group_operations(const ClusterModel& model, std::size_t token,
                               const std::string& name) {
     std::int32_t operations = MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
@@ -16,6 +14,8 @@ std::int32_t group_operations(const ClusterModel& model, std::size_t token,
     return operations | MAY_READ;
 }
 
+namespace {
+
 void describe_groups(Trial& trial, Route route, const DescribeGroups& request) {
     DescribeGroups::Response predicted;
     for (const std::string& name : request.groups) {
@@ -23,7 +23,7 @@ void describe_groups(Trial& trial, Route route, const DescribeGroups& request) {
         const ModelGroup* group = trial.model.find_group(name);
         if (error != NO_ERROR) {
             predicted.groups.push_back({error, name});
-        } else if (group == nullptr) {
+        } else if (group == nullptr || group->modern) {
             predicted.groups.push_back(
                 {route.version >= 6 ? GROUP_ID_NOT_FOUND : NO_ERROR, name, "Dead"});
         } else {
@@ -55,7 +55,7 @@ std::int16_t predict_group_deletion(Trial& trial, Route route, const std::string
         if (!trial.model.may(route.token, Need::ADMINISTER, where.first))
             return GROUP_AUTHORIZATION_FAILED;
     }
-    if (group->classic.phase() != ClassicGroup::Phase::EMPTY) return NON_EMPTY_GROUP;
+    if (!group->is_empty()) return NON_EMPTY_GROUP;
     trial.model.groups.erase(name);
     return NO_ERROR;
 }
@@ -88,6 +88,7 @@ void read_back_groups(Trial& trial) {
     clear_deadlines(trial);
     describe_groups(trial, trial.direct(DescribeGroups::API),
                     {{TRIAL_GROUPS.begin(), TRIAL_GROUPS.end()}});
+    if (trial.has_modern_groups) read_back_modern_groups(trial);
 }
 
 void step_list_groups(Trial& trial) {
@@ -96,16 +97,20 @@ void step_list_groups(Trial& trial) {
     while (trial.rng.one_in(2))
         request.states.emplace_back(trial.one_of(
             {"Stable", "stable", "EMPTY", "PreparingRebalance", "CompletingRebalance"}));
+    if (trial.has_modern_groups && trial.rng.one_in(3))
+        request.states.emplace_back(trial.one_of({"assigning", "Reconciling"}));
     while (trial.rng.one_in(3))
         request.types.emplace_back(trial.one_of({"Classic", "consumer"}));
     request = as_sent(request, route);
     ListGroups::Response predicted;
     for (const auto& [name, group] : trial.model.groups) {
         const DescribeGroups::Group described = group.classic.describe(name);
+        ListGroups::Group listed{name, described.protocol_type, described.state};
+        if (group.modern) listed = {name, "consumer", group.modern->state(), "consumer"};
         if (trial.group_error(route, Need::SEE, name) == NO_ERROR &&
-            passes_filter(request.states, described.state) &&
-            passes_filter(request.types, "classic"))
-            predicted.groups.push_back({name, described.protocol_type, described.state});
+            passes_filter(request.states, listed.state) &&
+            passes_filter(request.types, listed.type))
+            predicted.groups.push_back(listed);
     }
     auto seen = trial.talk.call(route, request);
     std::ranges::sort(seen.groups, {}, &ListGroups::Group::name);

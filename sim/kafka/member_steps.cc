@@ -14,28 +14,6 @@ Membership claim_of(const ClassicGroup& group, const std::string& member_id) {
     return claim;
 }
 
-// A member that has lost its rights is expelled.
-std::int16_t member_error(Trial& trial, Route route, const Membership& claim) {
-    if (claim.group.empty()) return INVALID_GROUP_ID;
-    const std::int16_t error = trial.group_error(route, Need::MOVE, claim.group);
-    if (error == GROUP_AUTHORIZATION_FAILED &&
-        trial.model.may_name_group(route.token, Need::MOVE, claim.group))
-        trial.model.groups.at(claim.group).classic.leave({claim.member_id}, trial.now());
-    return error;
-}
-
-// Seldom with another token than the member's own.
-Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since) {
-    Route route = trial.draw_route(api, claim.instance_id ? instance_id_since : 0);
-    const ModelGroup* group = trial.model.find_group(claim.group);
-    if (group == nullptr || trial.rng.one_in(6)) return route;
-    const auto member = group->classic.current().members.find(claim.member_id);
-    if (member != group->classic.current().members.end() &&
-        trial.model.tokens.contains(member->second.token))
-        route.token = member->second.token;
-    return route;
-}
-
 JoinGroup draw_join(Trial& trial, const Membership& claim) {
     JoinGroup request{claim, trial.number(1'000, 6'000), trial.number(500, 4'000)};
     if (trial.rng.one_in(20)) request.session_timeout_ms = trial.one_of({999, 1'000, 1'800'001});
@@ -44,8 +22,13 @@ JoinGroup draw_join(Trial& trial, const Membership& claim) {
     std::swap(protocols.front(), protocols[trial.rng.below(protocols.size())]);
     protocols.resize(trial.one_of<std::size_t>({0, 1, 2, 2, 2, 3, 3, 3, 3, 3, 3, 3}));
     const Names topics = trial.draw_topics();
+    Subscription common{{topics.begin(), topics.end()}};
+    if (trial.has_modern_groups && !trial.rng.one_in(3)) {
+        common.version = 1;
+        common.owned = by_topic(trial.draw_partitions());
+    }
     for (const std::string& name : protocols) {
-        Subscription subscription{{topics.begin(), topics.end()}};
+        Subscription subscription = common;
         ByteWriter(subscription.user_data).bytes(as_byte_span(name));
         request.protocols.push_back({name, encode(subscription)});
     }
@@ -92,9 +75,21 @@ ExchangePtr send_waiting(Trial& trial, Route route, const Request& request) {
     return trial.waiting[exchange->id] = exchange;
 }
 
-void join_group(Trial& trial, JoinGroup request) {
+void join_mixed_group(Trial& trial, const Exchange& exchange, const JoinGroup& request,
+                      ClassicGroup::Arrival arrival) {
+    const std::string& name = request.member.group;
+    ModernGroup& group = *trial.model.find_modern(name);
+    trial.talk.await(exchange, Conversation::PATIENCE);
+    if (request.member.member_id.empty())
+        arrival.new_member_id = learn_member_id(trial, exchange, request.member);
+    const std::string before = to_text(group.describe(name), 1);
+    trial.model.outbox.joins[exchange.id] = group.join(request, arrival);
+    if (to_text(group.describe(name), 1) != before) trial.expect_synced();
+    trial.model.groups.at(name).settle_protocol(arrival.at);
+}
+
+void join_group(Trial& trial, Route route, JoinGroup request) {
     ClusterModel& model = trial.model;
-    const Route route = member_route(trial, JoinGroup::API, request.member, 5);
     if (route.version == 0) request.rebalance_timeout_ms = request.session_timeout_ms;
     const std::int16_t error = admission_error(trial, route, request);
     const ExchangePtr exchange = send_waiting(trial, route, request);
@@ -103,6 +98,10 @@ void join_group(Trial& trial, JoinGroup request) {
         return;
     }
     ClassicGroup::Arrival arrival{exchange->id, route.version, exchange->sent_at, route.token};
+    if (const ModernGroup* modern = model.find_modern(request.member.group)) {
+        if (!modern->members().empty()) return join_mixed_group(trial, *exchange, request, arrival);
+        model.groups.at(request.member.group).modern.reset();
+    }
     if (request.member.member_id.empty())
         arrival.new_member_id = learn_member_id(trial, *exchange, request.member);
     const bool is_new = !model.groups.contains(request.member.group);
@@ -124,11 +123,33 @@ void join_group(Trial& trial, JoinGroup request) {
         model.groups.erase(request.member.group);
 }
 
+void join_group(Trial& trial, const JoinGroup& request) {
+    join_group(trial, member_route(trial, JoinGroup::API, request.member, 5), request);
+}
+
 void join_unchanged(Trial& trial, const ClassicGroup& group, const std::string& member_id,
                     bool has_restarted) {
     JoinGroup request = group.current().members.at(member_id).request;
     request.member.member_id = has_restarted ? "" : member_id;
     join_group(trial, request);
+}
+
+// As a consumer writes them, with the rare flaws that keep a group from changing its protocol.
+std::vector<NamedBytes> draw_assignments(Trial& trial, const ClassicGroup::Generation& current) {
+    std::map<std::string, Assignment> shares;
+    for (const auto& [topic, index] : trial.all_partitions()) {
+        for (const auto& [id, member] : current.members) {
+            if (!topics_in(member.request).contains(topic) || trial.rng.one_in(3)) continue;
+            add_partition(shares[id].topics, topic, index);
+            if (!trial.rng.one_in(8)) break;
+        }
+    }
+    std::vector<NamedBytes> assignments;
+    for (auto& [id, share] : shares) {
+        share.user_data.resize(trial.rng.one_in(12) ? 1 : 0);
+        assignments.push_back({id, encode(share)});
+    }
+    return assignments;
 }
 
 void sync_group(Trial& trial, const Membership& claim) {
@@ -146,10 +167,21 @@ void sync_group(Trial& trial, const Membership& claim) {
             ByteWriter(request.assignments.emplace_back(NamedBytes{id}).bytes)
                 .bytes(as_byte_span(trial.unique_text()));
     }
+    if (trial.has_modern_groups && !trial.rng.one_in(12))
+        request.assignments = draw_assignments(trial, current);
+    if (group != nullptr && group->modern) {
+        request.protocol_type = trial.rng.one_in(16) ? "other" : "consumer";
+        request.protocol = trial.one_of({"range", "roundrobin", "sticky"});
+    }
     const std::int16_t error = member_error(trial, route, claim);
     const ExchangePtr exchange = send_waiting(trial, route, request);
     if (error != NO_ERROR || group == nullptr) {
         trial.model.outbox.syncs[exchange->id] = {{error != NO_ERROR ? error : UNKNOWN_MEMBER_ID}};
+        return;
+    }
+    if (group->modern) {
+        trial.model.outbox.syncs[exchange->id] =
+            group->modern->sync(as_sent(request, route), exchange->sent_at);
         return;
     }
     const ClassicGroup::Phase before = group->classic.phase();
@@ -164,17 +196,82 @@ void send_heartbeat(Trial& trial, const Membership& claim) {
     std::int16_t error = member_error(trial, route, claim);
     ModelGroup* group = trial.model.find_group(claim.group);
     if (error == NO_ERROR)
-        error = group == nullptr ? UNKNOWN_MEMBER_ID : group->classic.heartbeat(claim, trial.now());
+        error = group == nullptr ? UNKNOWN_MEMBER_ID : group->heartbeat(claim, trial.now());
     trial.talk.check(route, Heartbeat{claim}, {error});
 }
 
+// A member does what its group waits for.
+void cooperate(Trial& trial, const std::string& name) {
+    if (!trial.model.groups.contains(name)) return;
+    const ClassicGroup& group = trial.model.groups.at(name).classic;
+    if (!group.invited().empty())
+        return join_group(trial, draw_join(trial, {name, -1, trial.any_of(group.invited()).first}));
+    Names idle;
+    for (const auto& [id, member] : group.current().members) {
+        if (member.waiting == 0) idle.insert(id);
+    }
+    if (idle.empty()) return;
+    const std::string& id = trial.any_of(idle);
+    if (group.phase() == ClassicGroup::Phase::JOINING)
+        return join_unchanged(trial, group, id, false);
+    if (group.phase() == ClassicGroup::Phase::SYNCING) sync_group(trial, claim_of(group, id));
+}
+
 }  // namespace
+
+std::int16_t member_error(Trial& trial, Route route, const Membership& claim) {
+    if (claim.group.empty()) return INVALID_GROUP_ID;
+    const std::int16_t error = trial.group_error(route, Need::MOVE, claim.group);
+    if (error == GROUP_AUTHORIZATION_FAILED &&
+        trial.model.may_name_group(route.token, Need::MOVE, claim.group)) {
+        ModelGroup& group = trial.model.groups.at(claim.group);
+        group.leave({claim.member_id}, trial.now());
+        group.settle_protocol(trial.now());
+    }
+    return error;
+}
+
+Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since) {
+    Route route = trial.draw_route(api, claim.instance_id ? instance_id_since : 0);
+    const ModelGroup* group = trial.model.find_group(claim.group);
+    if (group == nullptr || trial.rng.one_in(6)) return route;
+    const ModernGroup::Member* modern = trial.model.find_modern_member(claim);
+    if (modern != nullptr && trial.model.tokens.contains(modern->token))
+        route.token = modern->token;
+    const auto member = group->classic.current().members.find(claim.member_id);
+    if (member != group->classic.current().members.end() &&
+        trial.model.tokens.contains(member->second.token))
+        route.token = member->second.token;
+    return route;
+}
+
+void rejoin_mixed_group(Trial& trial, Membership claim, JoinGroup request,
+                        const Topics<std::int32_t>& owned) {
+    request.member = claim;
+    for (NamedBytes& protocol : request.protocols) {
+        Subscription subscription = decode<Subscription>(protocol.bytes).value_or(Subscription());
+        subscription.owned = owned;
+        protocol.bytes = encode(subscription);
+    }
+    join_group(trial, trial.direct(JoinGroup::API), request);
+    clear_deadlines(trial);
+    const ModernGroup::Member* member = trial.model.find_modern_member(claim);
+    if (member == nullptr || trial.rng.one_in(4)) return;
+    claim.generation = member->epoch;
+    sync_group(trial, claim);
+    clear_deadlines(trial);
+    if (trial.rng.one_in(2)) send_heartbeat(trial, claim);
+}
 
 Membership draw_claim(Trial& trial) {
     Membership claim{trial.any_of(TRIAL_GROUPS)};
     const ModelGroup* group = trial.model.find_group(claim.group);
     if (group != nullptr && !group->classic.current().members.empty())
         claim = claim_of(group->classic, trial.any_of(group->classic.current().members).first);
+    if (group != nullptr && group->modern && !group->is_empty()) {
+        const auto& [id, member] = trial.any_of(group->modern->members());
+        claim = {claim.group, member.epoch, id, member.instance_id};
+    }
     if (group != nullptr && !group->classic.invited().empty() && trial.rng.one_in(6))
         claim.member_id = trial.any_of(group->classic.invited()).first;
     if (trial.rng.one_in(10) && !trial.known_members.empty())
@@ -208,22 +305,23 @@ void step_heartbeat(Trial& trial) {
     send_heartbeat(trial, draw_claim(trial));
 }
 
-// A member does what its group waits for.
 void step_cooperate(Trial& trial) {
+    cooperate(trial, trial.any_of(TRIAL_GROUPS));
+}
+
+// Members join a group and complete its rebalance, so that there is something to convert.
+void step_settle_classic_group(Trial& trial) {
     const std::string name = trial.any_of(TRIAL_GROUPS);
-    if (!trial.model.groups.contains(name)) return;
-    const ClassicGroup& group = trial.model.groups.at(name).classic;
-    if (!group.invited().empty())
-        return join_group(trial, draw_join(trial, {name, -1, trial.any_of(group.invited()).first}));
-    Names idle;
-    for (const auto& [id, member] : group.current().members) {
-        if (member.waiting == 0) idle.insert(id);
+    do {
+        clear_deadlines(trial);
+        join_group(trial, {0, trial.leader, 3}, draw_join(trial, {name}));
+    } while (trial.rng.one_in(2));
+    if (trial.model.find_modern(name) != nullptr) return;
+    pass_time(trial, trial.model.rules.initial_delay);
+    for (int i = 0; i < 8; ++i) {
+        clear_deadlines(trial);
+        cooperate(trial, name);
     }
-    if (idle.empty()) return;
-    const std::string& id = trial.any_of(idle);
-    if (group.phase() == ClassicGroup::Phase::JOINING)
-        return join_unchanged(trial, group, id, false);
-    if (group.phase() == ClassicGroup::Phase::SYNCING) sync_group(trial, claim_of(group, id));
 }
 
 void step_leave(Trial& trial) {
@@ -240,15 +338,19 @@ void step_leave(Trial& trial) {
 
 void leave_group(Trial& trial, Route route, const LeaveGroup& request) {
     LeaveGroup::Response predicted{{trial.group_error(route, Need::MOVE, request.group)}};
+    const bool is_modern = trial.model.find_modern(request.group) != nullptr;
     if (predicted.head.error == NO_ERROR) {
         ModelGroup* group = trial.model.find_group(request.group);
         for (const LeaveGroup::Member& member : request.members)
             predicted.members.push_back(
                 {member.member_id, member.instance_id,
-                 group == nullptr ? UNKNOWN_MEMBER_ID : group->classic.leave(member, trial.now())});
+                 group == nullptr ? UNKNOWN_MEMBER_ID : group->leave(member, trial.now())});
+        if (group != nullptr) group->settle_protocol(trial.now());
         if (route.version < 3) predicted.head.error = predicted.members.front().error;
     }
     trial.talk.check(route, request, predicted);
+    if (is_modern && std::ranges::count(predicted.members, NO_ERROR, &LeaveGroup::Left::error) > 0)
+        trial.expect_synced();
 }
 
 }  // namespace mortar::sim::kafka_wire

@@ -9,7 +9,7 @@ namespace kafka_wire {
 namespace {
 
 // In the order of KAFKA_MODEL_NAMES.
-enum class Focus : std::uint8_t { GROUPS, TOPICS, RECORDS, EXPIRY };
+enum class Focus : std::uint8_t { GROUPS, TOPICS, RECORDS, EXPIRY, CONSUMERS };
 
 using Step = void (*)(Trial&);
 struct WeightedStep {
@@ -52,6 +52,36 @@ constexpr auto WEIGHTED_STEPS = std::to_array<WeightedStep>({
     {step_inspect_cluster, {0, 8, 2}},
 });
 constexpr std::array STEPS_IN_A_ROUND = {200, 60, 60};  // by focus
+constexpr auto CONSUMER_STEPS = std::to_array<std::pair<Step, std::size_t>>({
+    {step_enter, 22},
+    {step_beat, 44},
+    {step_acknowledge, 14},
+    {step_depart, 7},
+    {step_converge, 2},
+    {step_roll_back, 3},
+    {step_settle_classic_group, 4},
+    {step_join, 8},
+    {step_cooperate, 4},
+    {step_sync, 4},
+    {step_heartbeat, 8},
+    {step_leave, 2},
+    {step_wait, 7},
+    {step_commit, 6},
+    {step_commit_late, 12},
+    {step_fetch_offsets, 5},
+    {step_delete_offsets, 2},
+    {step_describe_modern_groups, 4},
+    {step_describe_groups, 1},
+    {step_list_groups, 2},
+    {step_delete_groups, 2},
+    {step_operate_on_group, 3},
+    {step_create_partitions, 2},
+    {step_delete_topics, 1},
+    {create_missing_topics, 2},
+    {step_produce, 1},
+    {step_purge, 1},
+});
+constexpr int CONSUMER_STEPS_IN_A_ROUND = 250;
 constexpr int ROUND_COUNT = 3;
 // After 30 s the preferred node would take over, at a moment that the model does not know.
 constexpr Duration ROUND_TIME_MAX = seconds(15);
@@ -60,6 +90,11 @@ void configure_brokers(Trial& trial, Focus focus) {
     trial.model.rules = {milliseconds(trial.one_of({0, 300})),
                          trial.one_of<std::size_t>({3, 4, 6})};
     trial.creates_by_use = !trial.rng.one_in(3);
+    trial.has_modern_groups = focus == Focus::CONSUMERS;
+    if (trial.has_modern_groups) {
+        trial.model.rules.session_timeout = milliseconds(trial.number(2'000, 6'000));
+        trial.model.rules.heartbeat_interval = milliseconds(trial.number(500, 2'000));
+    }
     for (const auto& broker : trial.cluster.brokers()) {
         broker->node().disk().set_speed({.sync = TRIAL_SYNC_TIME, .hiccup_factor = 1});
         broker->configure = [rules = trial.model.rules, creates = trial.creates_by_use,
@@ -72,6 +107,10 @@ void configure_brokers(Trial& trial, Focus focus) {
             }
             config.kafka_initial_rebalance_delay_ms =
                 static_cast<std::uint32_t>(rules.initial_delay.to_ms());
+            config.kafka_consumer_session_timeout_ms =
+                static_cast<std::uint32_t>(rules.session_timeout.to_ms());
+            config.kafka_consumer_heartbeat_interval_ms =
+                static_cast<std::uint32_t>(rules.heartbeat_interval.to_ms());
             config.group_members_max = static_cast<std::uint32_t>(rules.member_count_max);
             config.kafka_auto_create_topics = creates;
             config.kafka_offsets_retention_minutes =
@@ -87,13 +126,19 @@ void configure_brokers(Trial& trial, Focus focus) {
 void run_round(Trial& trial, Focus focus) {
     const auto column = static_cast<std::size_t>(focus);
     std::vector<Step> steps;
-    for (const auto& [step, weights] : WEIGHTED_STEPS)
-        steps.insert(steps.end(), weights.at(column), step);
+    if (focus == Focus::CONSUMERS) {
+        for (const auto& [step, weight] : CONSUMER_STEPS)
+            steps.insert(steps.end(), weight, step);
+    } else {
+        for (const auto& [step, weights] : WEIGHTED_STEPS)
+            steps.insert(steps.end(), weights.at(column), step);
+    }
+    const int count =
+        focus == Focus::CONSUMERS ? CONSUMER_STEPS_IN_A_ROUND : STEPS_IN_A_ROUND.at(column);
     const MonoTime end = trial.now() + ROUND_TIME_MAX;
     // The first half meets a new leader, and the second its followers too.
-    for (int left = STEPS_IN_A_ROUND.at(column); left > 0 && trial.now() < end; --left) {
-        if (left == STEPS_IN_A_ROUND.at(column) / 2 && !trial.is_settled())
-            pass_time(trial, seconds(2));
+    for (int left = count; left > 0 && trial.now() < end; --left) {
+        if (left == count / 2 && !trial.is_settled()) pass_time(trial, seconds(2));
         clear_deadlines(trial);
         if (!trial.goes_on()) return;
         trial.any_of(steps)(trial);

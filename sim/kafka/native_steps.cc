@@ -35,9 +35,30 @@ std::optional<ErrorCode> directory_error(const ClusterModel& model, std::size_t 
     if (!model.may_name_group(token, Need::MOVE, name) ||
         !model.may_all(token, need == Need::SEE ? Need::MOVE : need, model.topics_of(name)))
         return ErrorCode::NOT_AUTHORIZED;
-    if (need == Need::SEE || model.groups.at(name).classic.phase() == ClassicGroup::Phase::EMPTY)
-        return ACCEPTED;
+    if (need == Need::SEE || model.groups.at(name).is_empty()) return ACCEPTED;
     return ErrorCode::GROUP_EXISTS_MISMATCH;
+}
+
+void expect_modern_report(Trial& trial, const ConsumerGroupDescribe::Group& group,
+                          const std::string& json) {
+    const auto count_of = [&json](const std::string& text) {
+        std::size_t count = 0;
+        for (std::size_t at = json.find(text); at != json.npos; at = json.find(text, at + 1))
+            ++count;
+        return count;
+    };
+    const bool is_rebalancing = group.state != "Stable" && group.state != "Empty";
+    std::map<std::string, std::size_t> expected = {
+        {fmt::format(R"("generation":{},)", group.epoch), 1},
+        {fmt::format(R"("protocol":"{}")", group.assignor), 1},
+        {R"("rebalancing")", is_rebalancing ? 1 : 0}};
+    for (std::size_t index = 0; index < group.members.size(); ++index) {
+        for (const auto& topic : group.members[index].owned)
+            expected[fmt::format(R"("member":{})", index + 1)] += topic.partitions.size();
+    }
+    for (const auto& [text, count] : expected)
+        trial.talk.expect(count_of(text) == count,
+                          fmt::format("{} times {} in {}", count, text, json));
 }
 
 void describe_lag(Trial& trial, std::size_t token, const std::string& name) {
@@ -45,6 +66,8 @@ void describe_lag(Trial& trial, std::size_t token, const std::string& name) {
         ask_directory(trial, token, {wire::GroupAction::DESCRIBE, GroupKind::KAFKA, name},
                       directory_error(trial.model, token, Need::SEE, name));
     if (!json) return;
+    if (const ModernGroup* group = trial.model.find_modern(name))
+        expect_modern_report(trial, group->describe(name), *json);
     for (const auto& [partition, committed] : trial.model.groups.at(name).offsets) {
         const ModelPartition& log = trial.model.partition(partition);
         const std::string entry =

@@ -10,10 +10,13 @@ namespace {
 constexpr std::size_t COMMIT_METADATA_BYTES_MAX = 4096;
 
 // What the entries get that are valid by themselves.
-std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, const Names& topics) {
+std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, const Names& topics,
+                          const Partitions& partitions) {
     if (!trial.model.may_start_group(route.token, claim.group, topics) ||
         !trial.model.may_add_topics(route.token, claim.group, topics))
         return GROUP_AUTHORIZATION_FAILED;
+    if (const ModernGroup* group = trial.model.find_modern(claim.group))
+        return group->commit_error(claim, route.version, partitions);
     if (ModelGroup* group = trial.model.find_group(claim.group))
         return group->classic.admit_commit(claim, trial.now());
     if (claim.generation < 0) return NO_ERROR;
@@ -22,6 +25,9 @@ std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, co
 
 OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch::Asked& asked) {
     OffsetFetch::Group predicted{asked.group, {}, trial.group_error(route, Need::SEE, asked.group)};
+    const ModernGroup* modern = trial.model.find_modern(asked.group);
+    if (predicted.error == NO_ERROR && modern != nullptr)
+        predicted.error = modern->fetch_error(asked);
     if (predicted.error != NO_ERROR && route.version >= 2) return predicted;
     const ModelGroup* group = trial.model.find_group(asked.group);
     if (!asked.topics) {
@@ -105,6 +111,7 @@ void commit_offsets(Trial& trial, Route route, const OffsetCommit& request) {
     OffsetCommit::Response predicted;
     std::map<TopicPartition, OffsetFetch::Committed> offsets;
     Names topics;
+    Partitions valid;
     for (const auto& [name, partitions] : request.topics) {
         for (const OffsetCommit::Partition& each : partitions) {
             const std::string metadata = each.metadata.value_or("");
@@ -120,10 +127,12 @@ void commit_offsets(Trial& trial, Route route, const OffsetCommit& request) {
             offsets[{name, each.index}] = {each.index, each.offset, metadata, NO_ERROR,
                                            each.leader_epoch};
             topics.insert(name);
+            valid.emplace(name, each.index);
         }
     }
-    const std::int16_t error =
-        group_error != NO_ERROR ? group_error : commit_error(trial, route, request.member, topics);
+    const std::int16_t error = group_error != NO_ERROR
+                                   ? group_error
+                                   : commit_error(trial, route, request.member, topics, valid);
     for (auto& topic : predicted.topics) {
         for (PartitionError& each : topic.partitions)
             each.error = each.error == NO_ERROR ? error : each.error;
@@ -144,6 +153,11 @@ void step_fetch_offsets(Trial& trial) {
         request.groups.push_back({group});
         if (route.version < 2 || !trial.rng.one_in(3))
             request.groups.back().topics = by_topic(trial.draw_partitions());
+    }
+    if (trial.has_modern_groups && !trial.rng.one_in(4)) {
+        const Membership claim = draw_claim(trial);
+        request.groups = {{claim.group, request.groups.front().topics, claim.member_id,
+                           claim.generation + trial.one_of({-1, 0, 0, 1})}};
     }
     fetch_offsets(trial, route, as_sent(request, route));
 }

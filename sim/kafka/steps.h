@@ -16,6 +16,25 @@ void step_cooperate(Trial& trial);
 // Mostly of a member; else a stale or mistaken one.
 Membership draw_claim(Trial& trial);
 void leave_group(Trial& trial, Route route, const LeaveGroup& request);
+// A member that has lost its rights is expelled.
+std::int16_t member_error(Trial& trial, Route route, const Membership& claim);
+// Seldom with another token than the member's own.
+Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since);
+// A classic member of a modern group joins, and mostly syncs.
+void rejoin_mixed_group(Trial& trial, Membership claim, JoinGroup request,
+                        const Topics<std::int32_t>& owned);
+void step_settle_classic_group(Trial& trial);
+
+// consumer_steps.cc
+void step_enter(Trial& trial);
+void step_beat(Trial& trial);
+void step_depart(Trial& trial);
+void step_acknowledge(Trial& trial);
+void step_converge(Trial& trial);
+void step_roll_back(Trial& trial);
+void step_commit_late(Trial& trial);
+void step_describe_modern_groups(Trial& trial);
+void read_back_modern_groups(Trial& trial);
 
 // time_steps.cc
 void step_wait(Trial& trial);
@@ -31,6 +50,8 @@ void step_describe_groups(Trial& trial);
 void step_list_groups(Trial& trial);
 void step_delete_groups(Trial& trial);
 void read_back_groups(Trial& trial);
+std::int32_t group_operations(const ClusterModel& model, std::size_t token,
+                              const std::string& name);
 
 // offset_steps.cc
 void step_commit(Trial& trial);

@@ -32,7 +32,9 @@ void compare_due_responses(Trial& trial) {
 
 bool end_a_race(Trial& trial) {
     for (const auto& [name, group] : trial.model.groups) {
-        if (const NullableString member_id = group.classic.member_in_race(DEADLINE_MARGIN / 2)) {
+        if (const NullableString member_id =
+                group.modern ? group.modern->member_in_race(DEADLINE_MARGIN / 2)
+                             : group.classic.member_in_race(DEADLINE_MARGIN / 2)) {
             leave_group(trial, trial.direct(LeaveGroup::API), {name, {{*member_id}}});
             return true;
         }

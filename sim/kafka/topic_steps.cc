@@ -28,9 +28,11 @@ void add_topic(Trial& trial, const std::string& name, std::int32_t partition_cou
 
 void remove_topic(Trial& trial, const std::string& name) {
     trial.model.topics.erase(name);
-    for (auto& [group_name, group] : trial.model.groups)
+    for (auto& [group_name, group] : trial.model.groups) {
         std::erase_if(group.offsets,
                       [&name](const auto& each) { return each.first.first == name; });
+        if (group.modern) group.modern->on_topic_deleted(name, trial.unique_text());
+    }
     trial.talk.topic_ids().learn(GONE_TOPIC, trial.talk.topic_ids().id_of(name));
     trial.forget_topic_id(name);
 }
@@ -214,7 +216,7 @@ void step_create_topics(Trial& trial) {
 void create_missing_topics(Trial& trial) {
     CreateTopics request;
     for (const char* name : TRIAL_TOPICS)
-        request.topics.push_back({name, trial.number(1, 2)});
+        request.topics.push_back({name, trial.number(1, trial.has_modern_groups ? 5 : 2)});
     create_topics(trial, trial.direct(CreateTopics::API), request);
 }
 

@@ -68,6 +68,7 @@ struct Trial {
     Conversation talk;
     ClusterModel model;
     bool creates_by_use = false;
+    bool has_modern_groups = false;
     std::size_t leader = 0;
     MonoTime leads_since;
     std::map<RequestId, ExchangePtr> waiting;         // JoinGroup and SyncGroup

@@ -72,6 +72,7 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_kafka_group_rebalancing", "gauge", "1 while a Kafka group rebalances, else 0."},
     {"mortarmq_kafka_groups_omitted", "gauge",
      "Kafka groups that the leader left out because their samples exceed 16 MiB."},
+    {"mortarmq_kafka_groups_free_bytes", "gauge", "Memory that is left for new Kafka groups."},
     {"mortarmq_trim_overdue", "gauge", "1 if this node fails to free removed messages, else 0."},
     {"mortarmq_topics_over_limit", "gauge", "Topics beyond their size limit on this node."},
     {"mortarmq_partitions_offline", "gauge",
@@ -227,6 +228,8 @@ Result<void> add_kafka_groups(Fiber& fiber, Samples& samples, const GroupDirecto
     };
     const Result<void> reported = groups.list(fiber, GroupKind::KAFKA, nullptr, std::nullopt, add);
     if (reported.ok()) samples.add(Metric::KAFKA_OMITTED, "", omitted_count);
+    if (const auto bytes = groups.free_bytes(GroupKind::KAFKA))
+        samples.add(Metric::KAFKA_FREE_BYTES, "", *bytes);
     return reported.is(ErrorCode::CANCELLED) ? reported : Result<void>();
 }
 

@@ -61,11 +61,12 @@ enum class Metric : std::uint8_t {
     KAFKA_MEMBERS,
     KAFKA_REBALANCING,
     KAFKA_OMITTED,
+    KAFKA_FREE_BYTES,
     TRIM_OVERDUE,
     TOPICS_OVER_LIMIT,
     PARTITIONS_OFFLINE,
 };
-inline constexpr std::size_t METRIC_COUNT = 39;
+inline constexpr std::size_t METRIC_COUNT = 40;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -62,6 +62,7 @@ class Coordinator {
     Code wait_until_committed(Fiber& fiber);
     TopicNames topics_of(std::string_view name) { return topics_.topics_of(name); }
     GroupTopics& topics() { return topics_; }
+    const GroupMemory& memory() const { return memory_; }
     GroupHolds& holds() { return holds_; }
 
     // token_id: of the caller's named token, or 0.

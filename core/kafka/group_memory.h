@@ -1,8 +1,9 @@
 // GroupMemory decides whether Kafka groups may grow. A group is charged to the first named token that used it, and a token's groups
 // may take half of the memory. The last quarter of each limit is for existing groups, so that abandoned ones cannot keep an
-// application from restarting.
+// application from restarting. Tokens that hold little may start groups in it too, and other tokens leave them the last 16th.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 
@@ -20,10 +21,16 @@ class GroupMemory {
     explicit GroupMemory(std::size_t token_bytes_max) : token_bytes_max_(token_bytes_max) {}
 
     bool fits(Charge added, bool is_new_group) const {
-        const std::size_t share = is_new_group ? token_bytes_max_ / 4 * 3 : token_bytes_max_;
-        if (total_bytes_ + added.bytes >= 2 * share) return false;
+        const std::size_t share = is_new_group ? new_group_share() : token_bytes_max_;
+        const std::size_t total = total_bytes_ + added.bytes;
+        if (added.token_id == 0) return total < 2 * share;
         const auto used = by_token_.find(added.token_id);
-        return added.token_id == 0 || used == by_token_.end() || used->second + added.bytes < share;
+        const std::size_t own = added.bytes + (used == by_token_.end() ? 0 : used->second);
+        if (own < token_bytes_max_ / 64) return total < 2 * token_bytes_max_;
+        return own < share && total < 2 * std::min(share, token_bytes_max_ / 16 * 15);
+    }
+    std::size_t free_bytes_for_new_groups() const {
+        return 2 * new_group_share() - std::min(2 * new_group_share(), total_bytes_);
     }
 
     void replace(Charge& charge, Charge next) {
@@ -37,6 +44,8 @@ class GroupMemory {
     }
 
   private:
+    std::size_t new_group_share() const { return token_bytes_max_ / 4 * 3; }
+
     std::size_t token_bytes_max_;
     std::size_t total_bytes_ = 0;
     std::map<std::uint64_t, std::size_t> by_token_;

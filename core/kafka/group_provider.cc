@@ -218,4 +218,10 @@ Result<void> KafkaGroupProvider::remove(Fiber& fiber, const GroupReport& group) 
     return outcome_of_change(term->coordinator.delete_group(fiber, group.raw_name));
 }
 
+std::optional<std::uint64_t> KafkaGroupProvider::free_bytes() const {
+    const Result<std::shared_ptr<Term>> term = terms_.enter();
+    if (!term.ok()) return std::nullopt;
+    return (*term)->coordinator.memory().free_bytes_for_new_groups();
+}
+
 }  // namespace mortar::kafka

@@ -19,6 +19,7 @@ class KafkaGroupProvider final : public GroupProvider {
     Result<GroupReport> describe(Fiber& fiber, const std::string& name) override;
     Result<void> seek(Fiber& fiber, const GroupReport& group, const GroupTarget& target) override;
     Result<void> remove(Fiber& fiber, const GroupReport& group) override;
+    std::optional<std::uint64_t> free_bytes() const override;
 
   private:
     NodeParts node_;

@@ -33,6 +33,11 @@ void GroupDirectory::set_provider(GroupKind kind, std::unique_ptr<GroupProvider>
     providers_[kind] = std::move(provider);
 }
 
+std::optional<std::uint64_t> GroupDirectory::free_bytes(GroupKind kind) const {
+    const Result<GroupProvider*> provider = provider_of(kind);
+    return provider.ok() ? (*provider)->free_bytes() : std::nullopt;
+}
+
 Result<GroupProvider*> GroupDirectory::provider_of(GroupKind kind) const {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     const auto found = providers_.find(kind);

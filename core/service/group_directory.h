@@ -37,6 +37,8 @@ class GroupProvider {
     virtual Result<void> seek(Fiber& fiber, const GroupReport& group,
                               const GroupTarget& target) = 0;
     virtual Result<void> remove(Fiber& fiber, const GroupReport& group) = 0;
+    // The memory that is left for new groups. Nothing if it has no limit, or this node does not lead.
+    virtual std::optional<std::uint64_t> free_bytes() const { return std::nullopt; }
 };
 
 class GroupDirectory {
@@ -55,6 +57,7 @@ class GroupDirectory {
     Result<void> seek(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name,
                       const GroupTarget& target);
     Result<void> remove(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name);
+    std::optional<std::uint64_t> free_bytes(GroupKind kind) const;
 
   private:
     Result<GroupProvider*> provider_of(GroupKind kind) const;

@@ -58,7 +58,10 @@ class Status(KafkaCase):
         return body if path == "/metrics" else json.loads(body)
 
     def samples(self):
-        return [line.removeprefix("mortarmq_kafka_") for line in self.get("/metrics").split("\n") if line.startswith("mortarmq_kafka_")]
+        lines = self.get("/metrics").split("\n")
+        *samples, free = (line.removeprefix("mortarmq_kafka_") for line in lines if line.startswith("mortarmq_kafka_"))
+        self.assertRegex(free, r"^groups_free_bytes [1-9]\d*$")
+        return samples
 
     def on_terminal(self, *arguments):
         ours, theirs = pty.openpty()

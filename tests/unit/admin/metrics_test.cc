@@ -218,6 +218,8 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_kafka_group_rebalancing gauge
 # HELP mortarmq_kafka_groups_omitted Kafka groups that the leader left out because their samples exceed 16 MiB.
 # TYPE mortarmq_kafka_groups_omitted gauge
+# HELP mortarmq_kafka_groups_free_bytes Memory that is left for new Kafka groups.
+# TYPE mortarmq_kafka_groups_free_bytes gauge
 # HELP mortarmq_trim_overdue 1 if this node fails to free removed messages, else 0.
 # TYPE mortarmq_trim_overdue gauge
 # HELP mortarmq_topics_over_limit Topics beyond their size limit on this node.
@@ -289,7 +291,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 78 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 80 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -10,9 +10,11 @@ import signal
 import threading
 from collections import Counter
 
-from kafka_case import KafkaCase, main
+from group_case import GroupCase
+from kafka_case import main
 
 TOPIC, GROUP = "orders", "billing"
+MODERN = "group.protocol=consumer"
 PARTITION_COUNT = 4
 SEND_INTERVAL_S = 0.01
 VALUE_BYTES = 100  # kcat reads its input in blocks of 1 KiB
@@ -50,13 +52,14 @@ def received_by(consumers):
     return [record for consumer in consumers for record in parse(consumer.lines())]
 
 
-class Failover(KafkaCase):
-    def ride_out_failovers(self, client, *producer_settings, idempotent):
+class Failover(GroupCase):
+    def ride_out_failovers(self, client, *producer_settings, idempotent, modern=False):
         driver = self.driver(client)
         cluster = self.start(3)
         cluster.create_topic(TOPIC, PARTITION_COUNT)
         producer = self.background("producer", *driver, "produce", cluster.bootstrap, TOPIC, *producer_settings)
-        consumers = [self.background(f"consumer{number}", *driver, "consume", cluster.bootstrap, TOPIC, GROUP) for number in (1, 2)]
+        consumers = [self.background(f"consumer{number}", *driver, "consume", cluster.bootstrap, TOPIC, GROUP, *[MODERN] * modern)
+                     for number in (1, 2)]
         with Feeder(producer) as feeder:
             self.wait_for_progress(feeder, consumers)
             for kill_leader in (self.kill_leader_before_it_acknowledges, self.kill_leader):
@@ -66,6 +69,7 @@ class Failover(KafkaCase):
                 killed.start()
                 self.wait_until(lambda: all(node.status().get("status") == "healthy" for node in cluster.nodes), "healthy nodes")
         self.assertEqual(producer.finish(), 0)
+        self.wait_for_group("consumer" if modern else "classic")
 
         acknowledged, log = parse(producer.lines()), self.read_log()
         self.assertGreaterEqual(max(number for _, _, number in acknowledged), sent_before_last_kill)
@@ -85,6 +89,13 @@ class Failover(KafkaCase):
             return all(partitions) and len(set().union(*partitions)) == PARTITION_COUNT
 
         self.wait_until(has_progressed, f"records from number {first_new} on")
+
+    def wait_for_group(self, protocol):
+        def listed():
+            with contextlib.closing(self.connect()) as client:
+                return [(each["type"], each["state"]) for each in client.call("ListGroups", 5)["groups"]]
+
+        self.wait_until(lambda: listed() == [(protocol, "Stable")], f"a stable {protocol} group")
 
     def kill_leader(self):
         leader = self.cluster.leader()
@@ -136,7 +147,7 @@ class Failover(KafkaCase):
         self.assertEqual(set(received_by(consumers)), set(log))
         for consumer in consumers:
             consumer.process.stdin.close()
-        self.assertEqual([consumer.finish() for consumer in consumers], [0, 0])
+        self.assertEqual([consumer.finish() for consumer in consumers], [0] * len(consumers))
         self.assertEqual(self.read_in_group(GROUP, TOPIC), "", "the group has not committed all of its offsets")
 
     def test_java4(self):
@@ -165,6 +176,45 @@ class Failover(KafkaCase):
 
     def test_franz_go(self):
         self.ride_out_failovers("franz_go", idempotent=True)
+
+    def test_java4_modern(self):
+        self.ride_out_failovers("java4", idempotent=True, modern=True)
+
+    def test_confluent_kafka_modern(self):
+        self.ride_out_failovers("confluent_kafka", idempotent=False, modern=True)
+
+    def test_franz_go_modern(self):
+        self.ride_out_failovers("franz_go", idempotent=True, modern=True)
+
+    def test_rolling_change_of_protocol(self):
+        cluster = self.start(3, kafka_consumer_heartbeat_interval_ms=500)
+        cluster.create_topic(TOPIC, PARTITION_COUNT)
+        producer = self.background("producer", *self.driver("franz_go"), "produce", cluster.bootstrap, TOPIC)
+        consumers = []
+
+        def start_consumer(*settings):
+            driver = self.driver(("java4", "confluent_kafka")[len(consumers) % 2])
+            consumers.append(self.background(f"consumer{len(consumers)}", *driver, "consume", cluster.bootstrap, TOPIC, GROUP, *settings))
+
+        def restart_oldest(protocol, *settings):
+            self.assertEqual(consumers[-2].finish(), 0)
+            start_consumer(*settings)
+            self.wait_for_progress(feeder, consumers[-2:])
+            self.wait_for_group(protocol)
+
+        with Feeder(producer) as feeder:
+            start_consumer()
+            start_consumer()
+            self.wait_for_progress(feeder, consumers)
+            restart_oldest("consumer", MODERN)
+            self.kill_leader()
+            self.wait_for_progress(feeder, consumers[-2:])
+            restart_oldest("consumer", MODERN)
+            restart_oldest("consumer", "partition.assignment.strategy=org.apache.kafka.clients.consumer.CooperativeStickyAssignor")
+            restart_oldest("classic", "partition.assignment.strategy=cooperative-sticky")
+        self.assertEqual(producer.finish(), 0)
+        self.check_group(self.read_log(), consumers)
+        print(f"{feeder.count} sent, {len(received_by(consumers))} received")
 
     def test_sarama(self):
         self.ride_out_failovers("sarama", idempotent=False)

@@ -170,12 +170,23 @@ class Groups(ConfluentCase):
                          (1, b"k" * 300, None, [("h", None)], 1234))
         self.assertEqual([each.value() for each in new], [b"new", b"newer"])
 
-    def test_a_consumer_of_the_newer_group_protocol_fails_at_once(self):
-        self.start().create_topic("t")
-        consumer = self.background("consumer", *self.driver("java4"), "consume", self.cluster.bootstrap, "t", "g",
-                                   "group.protocol=consumer")
-        self.assertEqual(consumer.process.wait(PATIENCE_S), 1)
-        self.assertIn("UnsupportedVersionException", consumer.errors.read_text())
+    def test_a_modern_static_member_with_a_pattern_restarts_without_a_rebalance(self):
+        def join(instance):
+            consumer = kafka.Consumer(self.config({"group_id": "g", "group_protocol": "consumer", "group_instance_id": instance,
+                                                   "auto_offset_reset": "earliest"}))
+            self.addCleanup(consumer.close)
+            return Member(consumer, ["^[st]"])
+
+        self.start(kafka_consumer_heartbeat_interval_ms=100).create_topic("t", 4)
+        first, second = join("a"), join("b")
+        self.wait_for_even_shares(first, second)
+        self.check_delivery("before", first, second)
+        changes = list(first.changes)
+        second.consumer.close()
+        second = join("b")
+        self.wait_for_even_shares(first, second)
+        self.check_delivery("after", first, second)
+        self.assertEqual((first.changes, second.values), (changes, ["after"] * 2))
 
 
 if __name__ == "__main__":

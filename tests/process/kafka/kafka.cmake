@@ -21,6 +21,8 @@ mortar_kafka_test(directory_console directory_test.py Console)
 mortar_kafka_test(coordinator coordinator_test.py Coordinator)
 mortar_kafka_test(coordinator_slow coordinator_test.py Slow)
 set_tests_properties(process.kafka_directory_console process.kafka_coordinator_slow PROPERTIES LABELS full)
+mortar_kafka_test(modern_groups modern_groups_test.py)
+set_tests_properties(process.kafka_modern_groups PROPERTIES LABELS full)
 mortar_kafka_test(listeners listeners_test.py)
 set_tests_properties(process.kafka_listeners PROPERTIES LABELS full)
 if(NOT MORTAR_ASAN)
@@ -33,7 +35,8 @@ add_test(NAME process.kafka_install_clients COMMAND python3 -B ${KAFKA_TESTS}/in
 set_tests_properties(process.kafka_install_clients PROPERTIES TIMEOUT 1800 FIXTURES_SETUP kafka_clients)
 set_tests_properties(process.kafka_setup process.kafka_status process.kafka_install_clients PROPERTIES LABELS full)
 
-foreach(client java4 java3 kcat confluent_kafka confluent_kafka_idempotent kafka_python3 kafka_python2 kafkajs franz_go sarama)
+foreach(client java4 java3 kcat confluent_kafka confluent_kafka_idempotent kafka_python3 kafka_python2 kafkajs franz_go sarama
+    java4_modern confluent_kafka_modern franz_go_modern rolling_change_of_protocol)
   mortar_kafka_client_test(failover_${client} failover_test.py Failover.test_${client})
 endforeach()
 foreach(name records groups security tools group_retention corrupt_offsets)

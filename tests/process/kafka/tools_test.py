@@ -134,7 +134,7 @@ class Tools(KafkaCase):
         partition = ["--topic", "t", "--partition", 0]
         self.assertEqual(self.tool("log-dirs", "--describe").count('"t-0"'), 3)
         self.assertRegex(self.tool("metadata-quorum", "describe", "--status"), rf"LeaderId:\s+{self.cluster.leader().number}\n")
-        self.tool("features", "describe", says="4.0-IV3")
+        self.assertRegex(self.tool("features", "describe", says="4.0-IV3"), r"group\.version.*FinalizedVersionLevel: 1")
         self.tool("leader-election", "--election-type", "preferred", *partition, says="already elected")
         self.tool("reassign-partitions", "--list", says="No partition reassignments found")
         self.assertEqual([row["LastSequence"] for row in table(self.tool("transactions", "describe-producers", *partition))], ["1"])

@@ -30,10 +30,11 @@ def produce(bootstrap, topic, *settings):
     producer.flush()
 
 
-def consume(bootstrap, topic, group):
+def consume(bootstrap, topic, group, *settings):
     reader = threading.Thread(target=sys.stdin.read, daemon=True)
     reader.start()
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"})
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest"}
+                        | dict(setting.split("=") for setting in settings))
     consumer.subscribe([topic])
     while reader.is_alive():
         message = consumer.poll(0.2)

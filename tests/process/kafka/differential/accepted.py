@@ -70,6 +70,9 @@ ACCEPTED = {
         *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
     "Inspection": field("timestamp", EPOCH_MS, -1, "producers", "after *"),
     "Leader epochs": field("*/leader_epoch", 0, -1, "metadata", "*version 10", "operations"),
+    "Consumer heartbeats": [
+        *error("GROUP_ID_NOT_FOUND", "UNKNOWN_MEMBER_ID", "consumer_invalid", "unknown group*"),
+        *error("UNRELEASED_INSTANCE_ID", OK, "consumer_static", "a repeats its join")],
     "Produce responses": [
         *field("append_time", range(EPOCH_MS - 50, EPOCH_MS + 1050), -1, "*", "*duplicate*", "* idempotent, repeat"),
         *field("log_start", 0, -1, "produce_invalid", "*"),

@@ -19,18 +19,22 @@ class Field(NamedTuple):
     default: object
 
 
+class Nullable(tuple):
+    """The fields of a structure that may be null."""
+
+
 @functools.cache
 def parse(text):
-    tokens = re.findall(r"\w+:|[@=][\w-]+|\w+|[][]", text)
+    tokens = re.findall(r"\w+:|[@=][\w-]+|\w+|[][{}?]", text)
     return parse_fields([*tokens, "]"])
 
 
 def parse_fields(tokens):
     fields = []
-    while tokens[0] != "]":
+    while tokens[0] not in ("]", "}"):
         name, kind = tokens.pop(0)[:-1], parse_type(tokens)
         first, _, last = (tokens.pop(0)[1:] if tokens[0][0] == "@" else "0").partition("-")
-        default = [] if isinstance(kind, list) else EMPTY.get(kind, 0)
+        default = EMPTY.get(kind, 0) if isinstance(kind, str) else []
         if tokens[0][0] == "=":
             word = tokens.pop(0)[1:]
             default = None if word == "null" else word if kind == "str" else int(word)
@@ -40,6 +44,12 @@ def parse_fields(tokens):
 
 def parse_type(tokens):
     token = tokens.pop(0)
+    if token == "?":
+        return Nullable(parse_type(tokens))
+    if token == "{":
+        fields = parse_fields(tokens)
+        tokens.pop(0)
+        return fields
     if token != "[":
         return token
     element = parse_fields(tokens) if tokens[0].endswith(":") else parse_type(tokens)
@@ -107,6 +117,8 @@ class Reader:
         return self.unsigned_varint() - 1 if self.flexible else self.unpack(layout)[0]
 
     def read(self, kind, version=0):
+        if isinstance(kind, Nullable) and self.read("i8") < 0:
+            return None
         if isinstance(kind, tuple):
             fields = {field.name: self.read(field.type, version) for field in kind if version in field.versions}
             if (tags := self.tags()) and "index" in fields:  # of a partition

@@ -12,6 +12,7 @@ import traceback
 
 import admin_scenarios
 import connection_scenarios
+import consumer_scenarios
 import fetch_scenarios
 import group_scenarios
 import inspection_scenarios
@@ -27,7 +28,7 @@ from schemas import APIS
 from session import Session
 
 SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, setting_scenarios, inspection_scenarios,
-            connection_scenarios,
+            connection_scenarios, consumer_scenarios,
             version_scenarios)
 SKIPPED = 77
 MANUAL = servers.ROOT / "docs/kafka-compatibility.md"

@@ -2,7 +2,8 @@
 
 A field is `name:type`, then optionally `@first` or `@first-last` for its versions and `=default`. A type is i8, i16, i32, i64, bool,
 uuid, str, bytes, `[type]` or `[fields]`. Any string, byte string or array may be None, so that a test can send null where it is not
-allowed. A name alone stands for a structure with that name.
+allowed. A name alone stands for a structure with that name. A response may have a single structure, `{fields}`, or `?{fields}` if it
+can be null.
 """
 from typing import NamedTuple
 
@@ -23,6 +24,7 @@ PARTITION_ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
 WANTED_OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[i32]]"
 OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]]"
 CONFIG_ERRORS = "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"
+DESCRIBED_ASSIGNMENT = "{topics:[id:uuid name:str partitions:[i32]]}"
 REPLICA_STATES = "[node:i32 directory:uuid@2 log_end:i64 fetched_at:i64@1 caught_up_at:i64@1]"
 
 APIS = {
@@ -82,6 +84,16 @@ APIS = {
         "group:str generation:i32 member:str instance:str@3=null protocol_type:str@5=null protocol:str@5=null "
         "assignments:[member:str assignment:bytes]",
         "throttle:i32@1 error:i16 protocol_type:str@5 protocol:str@5 assignment:bytes", 4),
+    "ConsumerGroupHeartbeat": Api(
+        68, between(0, 1),
+        "group:str member:str epoch:i32 instance:str=null rack:str=null rebalance_timeout:i32=-1 topics:[str]=null pattern:str@1=null "
+        "assignor:str=null owned:[id:uuid partitions:[i32]]=null",
+        "throttle:i32 error:i16 message:str member:str epoch:i32 interval:i32 assignment:?{topics:[id:uuid partitions:[i32]]}", 0),
+    "ConsumerGroupDescribe": Api(
+        69, between(0, 1), "groups:[str] operations:bool",
+        "throttle:i32 groups:[error:i16 message:str name:str state:str epoch:i32 assignment_epoch:i32 assignor:str "
+        "members:[member:str instance:str rack:str epoch:i32 client:str host:str topics:[str] pattern:str "
+        f"assignment:{DESCRIBED_ASSIGNMENT} target:{DESCRIBED_ASSIGNMENT} type:i8@1] operations:i32]", 0),
     "DescribeGroups": Api(
         15, between(0, 6),
         "groups:[str] operations:bool@3",
@@ -200,5 +212,6 @@ ERRORS = {
     68: "NON_EMPTY_GROUP", 69: "GROUP_ID_NOT_FOUND", 70: "FETCH_SESSION_ID_NOT_FOUND", 71: "INVALID_FETCH_SESSION_EPOCH",
     74: "FENCED_LEADER_EPOCH", 75: "UNKNOWN_LEADER_EPOCH", 76: "UNSUPPORTED_COMPRESSION_TYPE", 79: "MEMBER_ID_REQUIRED",
     82: "FENCED_INSTANCE_ID", 86: "GROUP_SUBSCRIBED_TO_TOPIC", 87: "INVALID_RECORD",
-    100: "UNKNOWN_TOPIC_ID", 106: "FETCH_SESSION_TOPIC_ID_ERROR", 129: "REBOOTSTRAP_REQUIRED",
+    100: "UNKNOWN_TOPIC_ID", 106: "FETCH_SESSION_TOPIC_ID_ERROR", 110: "FENCED_MEMBER_EPOCH", 111: "UNRELEASED_INSTANCE_ID",
+    112: "UNSUPPORTED_ASSIGNOR", 113: "STALE_MEMBER_EPOCH", 128: "INVALID_REGULAR_EXPRESSION", 129: "REBOOTSTRAP_REQUIRED",
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -50,7 +51,11 @@ func produce(topic string) {
 }
 
 func consume(topic, group string) {
-	client := connect(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group))
+	options := []kgo.Opt{kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group)}
+	if slices.Contains(os.Args[5:], "group.protocol=consumer") {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	client := connect(options...)
 	defer client.Close()
 	running, stop := context.WithCancel(context.Background())
 	go func() {

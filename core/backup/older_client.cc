@@ -8,33 +8,10 @@ namespace {
 
 constexpr std::uint16_t OLDER_FORMAT = 3;
 constexpr std::uint64_t BACKUP_ID_TAG = 0x4D4D51;
-static_assert(STORAGE_FORMAT_MAX == 4, "decide what older clients get of the new format");
 
 bool follows_from_policy(std::string_view name, std::string_view value) {
     return name == SETTING_RETENTION_MS || name == SETTING_RETENTION_BYTES ||
            (name == "cleanup.policy" && value == "delete");
-}
-
-// In the encoded state of a catalog without settings or a gap (docs/file-formats.md, "Metadata snapshot").
-std::size_t offset_of_format(const Catalog& catalog) {
-    constexpr std::size_t COUNTER_BYTES = 46;
-    constexpr std::size_t TOPIC_BYTES = 22;
-    constexpr std::size_t GROUP_BYTES = 25;
-    constexpr std::size_t OWNERSHIP_BYTES = 32;
-    constexpr std::size_t MEMBER_BYTES = 12;
-    std::size_t offset =
-        COUNTER_BYTES + (pair_of(catalog.next_topic_id()) > SHORT_PAIR_COUNT ? 4 : 0);
-    for (const auto& [topic_id, topic] : catalog.topics()) {
-        if (topic.is_twin()) continue;
-        offset += TOPIC_BYTES + topic.name.size() + (is_long(topic_id) ? 4 : 0) +
-                  (topic.added_count > 0 ? 2 : 0);
-    }
-    for (const auto& [group_id, group] : catalog.groups()) {
-        offset += GROUP_BYTES + group.name.size() + (is_long(group.topic_id) ? 4 : 0) +
-                  OWNERSHIP_BYTES * group.ownership.size() + MEMBER_BYTES * group.members.size() +
-                  (group.members.size() >= UINT8_MAX ? 2 : 0);
-    }
-    return offset;
 }
 
 }  // namespace
@@ -61,22 +38,10 @@ Result<void> check_fits_format_3(const Catalog& catalog) {
     return {};
 }
 
-// No mutation lowers the format, so it is changed in the encoded state.
 Result<Catalog> catalog_in_format_3(Catalog catalog) {
     MORTAR_TRY(check_fits_format_3(catalog));
-    for (const auto& [topic_id, topic] : catalog.topics()) {
-        if (topic.settings.empty()) continue;
-        catalog.apply({catalog.last_mutation().next(), catalog.last_leader_epoch(), 0,
-                       TopicConfigured{topic_id, topic.retention.policy, {}}});
-    }
-    catalog.leave_id_gap(0);
-    ByteVector state;
-    catalog.encode(state);
-    const std::size_t offset = offset_of_format(catalog);
-    MORTAR_ASSERT(offset + 2 <= state.size() &&
-                  load_be<std::uint16_t>(&state[offset]) == catalog.format());
-    store_be(&state[offset], OLDER_FORMAT);
-    return Catalog::decode(state);
+    catalog.lower_to_format_3();
+    return catalog;
 }
 
 // Sequences are dense, so each such record becomes one that deletes no offsets.

@@ -267,6 +267,8 @@ class Catalog {
     const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
     std::uint16_t format() const { return format_; }
     Features features() const { return Features(format_); }
+    // For a copy that an older release will read. It drops all that format 3 cannot store.
+    void lower_to_format_3();
     // The format's limit. A node's setting only limits what it proposes, so that all replicas apply the same joins.
     std::size_t group_members_max() const {
         return features().large_groups ? GROUP_MEMBER_COUNT_MAX : FORMAT_1_MEMBER_COUNT_MAX;

@@ -245,6 +245,15 @@ void Catalog::leave_id_gap(std::uint32_t range) {
     id_gap_range_ = range;
 }
 
+void Catalog::lower_to_format_3() {
+    static_assert(STORAGE_FORMAT_MAX == 4, "drop what the new format adds");
+    MORTAR_ASSERT(format_ > 3);
+    format_ = 3;
+    id_gap_range_ = 0;
+    for (auto& [topic_id, topic] : topics_)
+        topic.settings.clear();
+}
+
 std::optional<GroupId> Catalog::next_group_id() const {
     if (next_group_ <= GROUP_COUNT_MAX) return GroupId(static_cast<std::uint16_t>(next_group_));
     if (!features().group_id_reuse) return std::nullopt;

@@ -82,8 +82,6 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
     if (backups_.size() >= RUNNING_BACKUP_COUNT_MAX && !backups_.contains(backup_id))
         return make_error(ErrorCode::QUOTA_EXCEEDED,
                           "8 backups are running; an abandoned one ends after a minute");
-    if (backup::needs_format_3(backup_id, metadata_.catalog()))
-        MORTAR_TRY(backup::check_fits_format_3(metadata_.catalog()));
     MORTAR_TRY(propose_unless_done(fiber, BackupStarted{backup_id}));
     const std::set<TopicId> skipped = is_partial ? lost_topics() : std::set<TopicId>();
     // A new leader may not know yet how much of what it holds was acknowledged.
@@ -114,15 +112,16 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
             log.last = MORTAR_TRY(find_log(log.key))->commit_seq();
         if (log.last > Sequence(0)) manifest.logs.push_back(log);
     }
-    if (backup::needs_format_3(backup_id, manifest.catalog))
-        manifest.catalog = MORTAR_TRY(backup::catalog_in_format_3(std::move(manifest.catalog)));
-    if (!is_partial) return manifest.encode();
+    ByteVector encoded = backup::needs_format_3(backup_id, manifest.catalog)
+                             ? MORTAR_TRY(backup::encode_for_format_3(std::move(manifest)))
+                             : manifest.encode();
+    if (!is_partial) return encoded;
     ByteVector result;
     ByteWriter writer(result);
     writer.u32(static_cast<std::uint32_t>(skipped.size()));
     for (const TopicId topic_id : skipped)
         writer.u32(topic_id.value);
-    writer.bytes(manifest.encode());
+    writer.bytes(encoded);
     return result;
 }
 
@@ -221,7 +220,7 @@ Result<ByteVector> BackupSource::read_records(Fiber& fiber, const wire::BackupRe
     MORTAR_ASSERT(!piece.empty());  // or the client would ask for ever
     if (request.log.topic_id == metadata_.catalog().kafka_offsets_topic() &&
         backup::needs_format_3(request.backup_id, metadata_.catalog()))
-        piece = MORTAR_TRY(backup::without_group_usage(piece));
+        piece = MORTAR_TRY(backup::wrap_newer_group_records(piece));
     if (piece.size() > wire::MAX_OK_RESULT_LEN)
         return make_error(ErrorCode::QUOTA_EXCEEDED, "a record does not fit in a frame");
     const MonoTime now = env_.clock.now();

@@ -2,17 +2,13 @@
 
 #include "core/log/record.h"
 #include "core/meta/kafka_group_record.h"
+#include "core/partition/extensions.h"
 
 namespace mortar::backup {
 namespace {
 
 constexpr std::uint16_t OLDER_FORMAT = 3;
 constexpr std::uint64_t BACKUP_ID_TAG = 0x4D4D51;
-
-bool follows_from_policy(std::string_view name, std::string_view value) {
-    return name == SETTING_RETENTION_MS || name == SETTING_RETENTION_BYTES ||
-           (name == "cleanup.policy" && value == "delete");
-}
 
 }  // namespace
 
@@ -26,39 +22,55 @@ bool needs_format_3(std::uint64_t backup_id, const Catalog& catalog) {
            (!is_tagged || (backup_id >> 32 & UINT8_MAX) < catalog.format());
 }
 
-Result<void> check_fits_format_3(const Catalog& catalog) {
-    for (const auto& [topic_id, topic] : catalog.topics()) {
-        for (const auto& [name, value] : topic.settings) {
-            if (follows_from_policy(name, value)) continue;
-            return make_error(ErrorCode::UPGRADE_REQUIRED,
-                              "this client's backup would lose the setting " + name + " of topic " +
-                                  topic.name + ": use the mortarmq of the broker's release");
-        }
-    }
-    return {};
-}
-
-Result<Catalog> catalog_in_format_3(Catalog catalog) {
-    MORTAR_TRY(check_fits_format_3(catalog));
+Result<ByteVector> encode_for_format_3(BackupManifest manifest) {
+    Catalog& catalog = manifest.catalog;
+    ByteVector whole;
+    catalog.encode(whole);
     catalog.lower_to_format_3();
-    return catalog;
+    if (catalog.topics().empty()) {
+        // The annex needs a topic, and clients do not see this one.
+        const TopicCreated host{std::string(KAFKA_OFFSETS_TOPIC), 1};
+        MORTAR_TRY(catalog.validate(host));
+        catalog.apply({catalog.last_mutation().next(), manifest.leader_epoch, 0, host});
+    }
+    return manifest.encode(whole);
 }
 
 // Sequences are dense, so each such record becomes one that deletes no offsets.
-Result<ByteVector> without_group_usage(ByteSpan records) {
+Result<ByteVector> wrap_newer_group_records(ByteSpan records) {
     ByteVector result;
     while (!records.empty()) {
         Record record = MORTAR_TRY(parse_record(records));
         records = records.subspan(record_bytes(record));
         ByteReader reader(record.value);
-        ByteVector replacement;
+        ByteVector value;
+        ByteVector extensions;
         if (const auto head = read_group_record_head(reader);
-            head && head->type == GroupRecord::USAGE) {
-            ByteWriter(replacement)
-                .bytes(record.value.first(record.value.size() - reader.remaining()));
-            replacement[sizeof(GROUP_RECORD_VERSION)] =
-                static_cast<std::byte>(GroupRecord::OFFSETS_DELETED);
-            record.value = replacement;
+            head && head->type > GroupRecord::GROUP_DELETED) {
+            append_extension(extensions, Extension::WRAPPED_VALUE, record.value);
+            ByteWriter(extensions).bytes(record.extensions);
+            const bool fits = extensions.size() <= RECORD_EXTENSIONS_BYTES_MAX;
+            if (fits) record.extensions = extensions;
+            // Only an update of members can be too large. The group is then emptied, and they join again.
+            const GroupRecord type = fits ? GroupRecord::OFFSETS_DELETED : GroupRecord::MEMBERSHIP;
+            ByteWriter(value).bytes(record.value.first(record.value.size() - reader.remaining()));
+            value[sizeof(GROUP_RECORD_VERSION)] = static_cast<std::byte>(type);
+            record.value = value;
+        }
+        encode_record(result, record);
+    }
+    return result;
+}
+
+Result<ByteVector> unwrap_group_records(ByteSpan records) {
+    ByteVector result;
+    while (!records.empty()) {
+        Record record = MORTAR_TRY(parse_record(records));
+        records = records.subspan(record_bytes(record));
+        ByteReader extensions(record.extensions);
+        if (Extension{extensions.u8()} == Extension::WRAPPED_VALUE) {
+            record.value = extensions.bytes(extensions.u32());
+            record.extensions = extensions.rest();
         }
         encode_record(result, record);
     }

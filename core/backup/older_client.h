@@ -1,7 +1,8 @@
-// A client decodes the catalog of its backup, and release 0.3.0 knows only storage format 3. It gets an archive in that format.
+// A client decodes the catalog of its backup, and release 0.3.0 knows only storage format 3. It gets an archive in that format,
+// with all that is newer in places that it copies without interpreting them. This release restores the whole.
 #pragma once
 
-#include "core/meta/catalog.h"
+#include "core/meta/backup_manifest.h"
 
 namespace mortar::backup {
 
@@ -9,10 +10,9 @@ namespace mortar::backup {
 std::uint64_t new_backup_id(std::uint64_t random);
 bool needs_format_3(std::uint64_t backup_id, const Catalog& catalog);
 
-// UPGRADE_REQUIRED names a setting that would be lost.
-Result<void> check_fits_format_3(const Catalog& catalog);
-Result<Catalog> catalog_in_format_3(Catalog catalog);
-// For records of $kafka.offsets. The restored groups count as just used.
-Result<ByteVector> without_group_usage(ByteSpan records);
+Result<ByteVector> encode_for_format_3(BackupManifest manifest);
+// For records of $kafka.offsets. The second undoes the first.
+Result<ByteVector> wrap_newer_group_records(ByteSpan records);
+Result<ByteVector> unwrap_group_records(ByteSpan records);
 
 }  // namespace mortar::backup

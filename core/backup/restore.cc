@@ -1,6 +1,7 @@
 #include "core/backup/restore.h"
 
 #include "core/backup/log_restorer.h"
+#include "core/backup/older_client.h"
 #include "core/backup/topic_id_gap.h"
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
@@ -96,6 +97,14 @@ class Restore {
             log_ = std::make_unique<LogRestorer>(
                 env_, place.log.key, config_.segment_max_bytes,
                 window_encoding(contents.manifest().catalog.features()));
+        ByteVector unwrapped;
+        if (const Catalog& catalog = contents.manifest().catalog;
+            section == Section::RECORDS &&
+            place.log.key.topic_id == catalog.kafka_offsets_topic() &&
+            catalog.features().group_ages) {
+            unwrapped = MORTAR_TRY(unwrap_group_records(payload));
+            payload = unwrapped;
+        }
         MORTAR_TRY(section == Section::LOG_START ? log_->add_start(fiber, payload)
                                                  : log_->add_records(fiber, payload));
         if (contents.due().log.key == place.log.key) return {};

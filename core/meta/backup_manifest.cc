@@ -23,7 +23,7 @@ std::vector<BackupManifest::Log> logs_to_copy(const Catalog& catalog) {
     return logs;
 }
 
-ByteVector BackupManifest::encode() const {
+ByteVector BackupManifest::encode(ByteSpan annex) const {
     ByteVector body;
     ByteWriter writer(body);
     writer.u64(backup_id);
@@ -34,7 +34,7 @@ ByteVector BackupManifest::encode() const {
         write_log_key(writer, log.key);
         writer.id(log.last);
     }
-    catalog.encode(body);
+    catalog.encode(body, annex);
     return encode_checked_file(BACKUP_MANIFEST, body);
 }
 
@@ -49,7 +49,10 @@ Result<BackupManifest> BackupManifest::decode(ByteSpan bytes) {
         const PartitionKey key = read_log_key(reader);
         entries.emplace_back(key, reader.id<Sequence>());
     }
-    manifest.catalog = MORTAR_TRY(Catalog::decode(reader.rest()));
+    ByteVector annex;
+    const auto never_yield = [] {};
+    manifest.catalog = MORTAR_TRY(Catalog::decode(reader.rest(), never_yield, &annex));
+    if (!annex.empty()) manifest.catalog = MORTAR_TRY(Catalog::decode(annex));
     if (manifest.leader_epoch == LeaderEpoch(0) || manifest.leader_epoch.value > LEADER_EPOCH_MAX ||
         manifest.leader_epoch < manifest.catalog.last_leader_epoch())
         return impossible();

@@ -22,7 +22,8 @@ struct BackupManifest {
     std::vector<Log> logs =
         {};  // in the order of logs_to_copy, without those that never had a record
 
-    ByteVector encode() const;
+    // annex: the state of another catalog, which decode takes in place of this one. Release 0.3.0 skips it.
+    ByteVector encode(ByteSpan annex = {}) const;
     static Result<BackupManifest> decode(ByteSpan bytes);
 };
 

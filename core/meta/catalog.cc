@@ -445,7 +445,8 @@ bool Catalog::was_given_out(GroupId group_id) const {
 //   u64 created_by, u16 partition count x (u64 start_after, u64 owner, u64 ownership_epoch, u64 target),
 //   u8 member count (or 255 and u16), ascending, x (u64 member_id, u32 joined_at). A name is u16 length and bytes.
 
-void Catalog::encode(ByteVector& into) const {
+void Catalog::encode(ByteVector& into, ByteSpan annex) const {
+    MORTAR_ASSERT(annex.empty() || (features().snapshot_features && !topics_.empty()));
     count_work(&WorkCounts::entries, topics_.size() + groups_.size());
     ByteWriter writer(into);
     writer.id(last_mutation_);
@@ -504,10 +505,11 @@ void Catalog::encode(ByteVector& into) const {
             writer.id(member.joined_at);
         }
     }
-    if (features().snapshot_features) encode_features(writer);
+    if (features().snapshot_features) encode_features(writer, annex);
 }
 
-Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may_yield) {
+Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may_yield,
+                                ByteVector* annex) {
     ByteReader reader(state);
     Catalog catalog;
     catalog.last_mutation_ = reader.id<MutationId>();
@@ -542,7 +544,7 @@ Result<Catalog> Catalog::decode(ByteSpan state, const std::function<void()>& may
         count_work(&WorkCounts::entries, 1);
         may_yield();
     }
-    if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_features(reader));
+    if (reader.remaining() > 0) MORTAR_TRY(catalog.decode_features(reader, annex));
     if (!reader.finished()) return damaged("the state has the wrong length");
     for (const auto& [group_id, group] : catalog.groups_) {
         if (group.members.size() > catalog.group_members_max())

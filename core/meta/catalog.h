@@ -280,10 +280,12 @@ class Catalog {
     bool was_given_out(GroupId group_id) const;
 
     // The whole state (MMMS state part); decode(encode(x)) == x, byte for byte.
-    void encode(ByteVector& into) const;
+    // An annex (catalog_annex.h) needs a topic, and storage format 2.
+    void encode(ByteVector& into, ByteSpan annex = {}) const;
     // may_yield: called after each topic and group, so that a large state need not hold the event loop.
     static Result<Catalog> decode(
-        ByteSpan state, const std::function<void()>& may_yield = [] {});
+        ByteSpan state, const std::function<void()>& may_yield = [] {},
+        ByteVector* annex = nullptr);
 
   private:
     Result<void> check(const TopicCreated& body) const;
@@ -339,8 +341,8 @@ class Catalog {
     void take(const Mutation&, const BackupEnded& body) { running_backups_.erase(body.backup_id); }
     std::optional<GroupId> next_group_id() const;
     void release_group_id(GroupId group_id);
-    void encode_features(ByteWriter& writer) const;
-    Result<void> decode_features(ByteReader& reader);
+    void encode_features(ByteWriter& writer, ByteSpan annex) const;
+    Result<void> decode_features(ByteReader& reader, ByteVector* annex);
     Result<void> decode_tokens_and_backups(ByteReader& reader);
     void insert_pair(Topic source);
     void insert_group(ConsumerGroup group);

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "core/meta/catalog.h"
+#include "core/meta/catalog_annex.h"
 
 namespace mortar {
 namespace {
@@ -270,9 +271,10 @@ bool Catalog::wants_ledger_compaction() const {
     return resting >= RESTING_IDS_MAX || resting > free_count;
 }
 
-void Catalog::encode_features(ByteWriter& writer) const {
+void Catalog::encode_features(ByteWriter& writer, ByteSpan annex) const {
     writer.u16(format_);
     group_ids_.encode(writer);
+    if (!annex.empty()) write_annex(writer, topics_.begin()->second, annex);
     for (const auto& [topic_id, topic] : topics_) {
         if (topic.retention == TopicRetention{}) continue;
         writer.id(topic_id);
@@ -286,11 +288,13 @@ void Catalog::encode_features(ByteWriter& writer) const {
         writer.u64(backup_id);
 }
 
-Result<void> Catalog::decode_features(ByteReader& reader) {
+Result<void> Catalog::decode_features(ByteReader& reader, ByteVector* annex) {
     format_ = reader.u16();
     if (!features().snapshot_features || format_ > STORAGE_FORMAT_MAX)
         return make_error(ErrorCode::DAMAGED, "the state has an unknown format");
     group_ids_.decode(reader);
+    if (annex != nullptr && !topics_.empty())
+        *annex = MORTAR_TRY(read_annex(reader, topics_.begin()->second));
     while (reader.remaining() > 0) {
         const auto topic_id = reader.id<TopicId>();
         if (topic_id == END_OF_TOPICS) return decode_tokens_and_backups(reader);

@@ -17,6 +17,7 @@ enum class Extension : std::uint8_t {
     KAFKA_HEADERS = 6,
     LONG_KEY = 7,
     KAFKA_COPY = 8,
+    WRAPPED_VALUE = 9,
 };
 
 void append_extension(ByteVector& extensions, Extension type, ByteSpan bytes);

@@ -27,10 +27,8 @@ class ReleasedBackup(KafkaCase):
         self.cluster.cli("restore", self.archive, "--config", self.node.config)
         self.cluster.start()
 
-    def test_both_releases_restore_it_and_no_setting_is_lost_silently(self):
+    def test_both_releases_restore_it_and_this_one_keeps_the_settings(self):
         self.start_frozen("format-4/settings.tar.xz")
-        self.cluster.cli("backup", self.archive, code=4, says="would lose the setting")
-        self.cluster.cli("topics", "delete", "configured", "--yes")
         self.cluster.cli("topics", "alter", "orders", "--partitions", 2)
         member = self.background("member", BIN / "mortarmq", "--addr", self.cluster.addresses, "consume", "orders", "--group", "g", "--follow")
         self.wait_until(member.lines, "a member of a native group")
@@ -40,6 +38,7 @@ class ReleasedBackup(KafkaCase):
             self.assertEqual(self.cluster.cli("consume", "orders"), "first\nsecond\n")
             self.assertEqual(self.read_in_group("billing", "orders"), "second\n")
             self.assertIn("3153600000000", self.cluster.cli("topics", "list", "--wide", "--json"))
+        self.assertIn("segment.ms", self.cluster.cli("topics", "describe", "configured", "--json"))
 
     def test_long_topic_ids(self):
         self.start_frozen("format-3/long-ids.tar.xz")

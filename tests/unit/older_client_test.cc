@@ -1,0 +1,57 @@
+#include "core/backup/older_client.h"
+
+#include <gtest/gtest.h>
+
+#include "core/kafka/group_table.h"
+#include "core/log/record.h"
+
+namespace mortar::backup::older_client_test {
+
+ByteVector state_of(const Catalog& catalog, ByteSpan annex = {}) {
+    ByteVector state;
+    catalog.encode(state, annex);
+    return state;
+}
+
+Catalog catalog_with(int topic_count, std::uint16_t partition_count) {
+    Catalog catalog;
+    catalog.apply({MutationId(1), LeaderEpoch(1), 0, FormatRaised{4}});
+    for (int i = 0; i < topic_count; ++i) {
+        const TopicCreated topic{
+            std::to_string(i), partition_count, {.max_age_ms = 5}, {{"segment.ms", "7"}}};
+        catalog.apply({catalog.last_mutation().next(), LeaderEpoch(1), 0, topic});
+    }
+    catalog.leave_id_gap(9);
+    return catalog;
+}
+
+TEST(OlderClient, manifest_keeps_the_whole_catalog) {
+    for (const Catalog& catalog :
+         {catalog_with(0, 1), catalog_with(1, 1024), catalog_with(99, 1)}) {
+        const ByteVector bytes = encode_for_format_3({1, 2, LeaderEpoch(1), catalog}).value();
+        EXPECT_EQ(state_of(BackupManifest::decode(bytes).value().catalog), state_of(catalog));
+    }
+}
+
+TEST(OlderClient, annex_leaves_no_trace_in_a_reader_that_does_not_know_it) {
+    Catalog catalog = catalog_with(2, 3);
+    catalog.lower_to_format_3();
+    const ByteVector annex(5000, std::byte{0xff});
+    EXPECT_EQ(state_of(Catalog::decode(state_of(catalog, annex)).value()), state_of(catalog));
+}
+
+TEST(OlderClient, newer_group_records_are_hidden_and_come_back) {
+    const ByteVector usage = kafka::usage_record("g", {5, 6});
+    Record record;
+    record.sequence = Sequence(1);
+    record.leader_epoch = LeaderEpoch(1);
+    record.value = usage;
+    ByteVector original;
+    encode_record(original, record);
+    const ByteVector wrapped = wrap_newer_group_records(original).value();
+    EXPECT_EQ(to_hex(parse_record(wrapped).value().value),
+              to_hex(kafka::offsets_deleted_record("g", {})));
+    EXPECT_EQ(unwrap_group_records(wrapped).value(), original);
+}
+
+}  // namespace mortar::backup::older_client_test

@@ -43,6 +43,8 @@ struct Features {
     bool kafka_leader_epochs = format >= 4;
     // A topic keeps the settings that it was given, by name.
     bool topic_settings = format >= 4;
+    // SCRAM credentials and ACLs.
+    bool kafka_users = format >= 4;
     // A group records since when it has had no member.
     bool group_ages = format >= 4;
     // Kafka groups may use group.protocol=consumer (core/kafka/modern_group.h).

@@ -2,7 +2,9 @@
 
 #include <isa-l/crc.h>
 #include <sodium/crypto_auth_hmacsha256.h>
+#include <sodium/crypto_auth_hmacsha512.h>
 #include <sodium/crypto_hash_sha256.h>
+#include <sodium/crypto_hash_sha512.h>
 #include <sodium/utils.h>
 
 #include <algorithm>
@@ -16,6 +18,14 @@ int hex_digit(char c) {
     if (c >= 'a' && c <= 'f') return c - 'a' + 10;
     if (c >= 'A' && c <= 'F') return c - 'A' + 10;
     return -1;
+}
+
+const unsigned char* input_of(ByteSpan bytes) {
+    return reinterpret_cast<const unsigned char*>(bytes.data());
+}
+
+unsigned char* output_of(ByteVector& bytes) {
+    return reinterpret_cast<unsigned char*>(bytes.data());
 }
 }  // namespace
 
@@ -81,6 +91,56 @@ bool from_hex(std::string_view text, MutableByteSpan into) {
         into[i] = static_cast<std::byte>(high * 16 + low);
     }
     return true;
+}
+
+ByteVector hash_with(HashFunction function, ByteSpan bytes) {
+    ByteVector digest(digest_bytes(function));
+    if (function == HashFunction::SHA_256) {
+        crypto_hash_sha256(output_of(digest), input_of(bytes), bytes.size());
+    } else {
+        crypto_hash_sha512(output_of(digest), input_of(bytes), bytes.size());
+    }
+    return digest;
+}
+
+ByteVector hmac_with(HashFunction function, ByteSpan key, ByteSpan bytes) {
+    MORTAR_ASSERT(!key.empty());
+    ByteVector digest(digest_bytes(function));
+    if (function == HashFunction::SHA_256) {
+        crypto_auth_hmacsha256_state state;
+        crypto_auth_hmacsha256_init(&state, input_of(key), key.size());
+        crypto_auth_hmacsha256_update(&state, input_of(bytes), bytes.size());
+        crypto_auth_hmacsha256_final(&state, output_of(digest));
+    } else {
+        crypto_auth_hmacsha512_state state;
+        crypto_auth_hmacsha512_init(&state, input_of(key), key.size());
+        crypto_auth_hmacsha512_update(&state, input_of(bytes), bytes.size());
+        crypto_auth_hmacsha512_final(&state, output_of(digest));
+    }
+    return digest;
+}
+
+bool equal_secrets(ByteSpan a, ByteSpan b) {
+    return a.size() == b.size() && (a.empty() || sodium_memcmp(a.data(), b.data(), a.size()) == 0);
+}
+
+std::string to_base64(ByteSpan bytes) {
+    std::string text(sodium_base64_encoded_len(bytes.size(), sodium_base64_VARIANT_ORIGINAL), '\0');
+    sodium_bin2base64(text.data(), text.size(), input_of(bytes), bytes.size(),
+                      sodium_base64_VARIANT_ORIGINAL);
+    text.pop_back();  // the terminator
+    return text;
+}
+
+std::optional<ByteVector> from_base64(std::string_view text) {
+    ByteVector bytes(text.size());
+    std::size_t size = 0;
+    if (!text.empty() &&
+        sodium_base642bin(output_of(bytes), bytes.size(), text.data(), text.size(), nullptr, &size,
+                          nullptr, sodium_base64_VARIANT_ORIGINAL) != 0)
+        return std::nullopt;
+    bytes.resize(size);
+    return bytes;
 }
 
 }  // namespace mortar

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -25,5 +26,17 @@ bool equal_constant_time(const Sha256Digest& a, const Sha256Digest& b);
 std::string to_hex(ByteSpan bytes);
 // False when text is not exactly two lower or upper case hex digits for each byte of into.
 bool from_hex(std::string_view text, MutableByteSpan into);
+
+enum class HashFunction : std::uint8_t { SHA_256 = 1, SHA_512 = 2 };
+constexpr std::size_t digest_bytes(HashFunction function) {
+    return function == HashFunction::SHA_256 ? 32 : 64;
+}
+ByteVector hash_with(HashFunction function, ByteSpan bytes);
+ByteVector hmac_with(HashFunction function, ByteSpan key, ByteSpan bytes);
+// The time depends only on the sizes.
+bool equal_secrets(ByteSpan a, ByteSpan b);
+// With padding.
+std::string to_base64(ByteSpan bytes);
+std::optional<ByteVector> from_base64(std::string_view text);
 
 }  // namespace mortar

@@ -22,13 +22,40 @@ bool matches_topic(const Permissions::Patterns& patterns, std::string_view topic
            matches_name(patterns, topic.substr(0, topic.size() - SUFFIX.size()));
 }
 
+bool token_allows_on_topic(const Permissions& token, Right right, std::string_view topic) {
+    if (right == Right::PUBLISH) return token.may_publish(topic);
+    if (right == Right::CONSUME) return token.may_consume(topic);
+    if (right == Right::SEE || right == Right::SEE_SETTINGS) return token.may_see(topic);
+    return token.may_administer(topic);
+}
+
+bool token_allows_on_group(const Permissions& token, Right right, std::string_view group) {
+    if (token.monitor && (right == Right::SEE || right == Right::SEE_SETTINGS)) return true;
+    return token.covers_group(group) && (!token.consume.empty() || !token.administer.empty());
+}
+
+bool token_allows_on_cluster(const Permissions& token, Right right) {
+    if (right == Right::SEE) return token.may_monitor();
+    if (right == Right::PUBLISH_IDEMPOTENTLY) return !token.publish.empty();
+    return right == Right::SEE_SETTINGS || token.is_administrator();
+}
+
 }  // namespace
 
+bool Permissions::allows(Right right, ResourceKind kind, std::string_view name) const {
+    if (user != nullptr) return user->allows(right, kind, name);
+    if (kind == ResourceKind::TOPIC) return token_allows_on_topic(*this, right, name);
+    if (kind == ResourceKind::GROUP) return token_allows_on_group(*this, right, name);
+    return token_allows_on_cluster(*this, right);
+}
+
 bool Permissions::may_publish(std::string_view topic) const {
+    if (user != nullptr) return user->allows(Right::PUBLISH, ResourceKind::TOPIC, topic);
     return matches_topic(publish, topic);
 }
 
 bool Permissions::may_consume(std::string_view topic) const {
+    if (user != nullptr) return user->allows(Right::CONSUME, ResourceKind::TOPIC, topic);
     return matches_topic(consume, topic);
 }
 
@@ -37,6 +64,7 @@ bool Permissions::may_administer(std::string_view topic) const {
 }
 
 bool Permissions::may_see(std::string_view topic) const {
+    if (user != nullptr) return user->allows(Right::SEE, ResourceKind::TOPIC, topic);
     return monitor || may_publish(topic) || may_consume(topic) || may_administer(topic);
 }
 
@@ -45,6 +73,7 @@ bool Permissions::may_use_group(std::string_view group, std::string_view topic) 
 }
 
 bool Permissions::covers_group(std::string_view group) const {
+    if (user != nullptr) return user->allows(Right::CONSUME, ResourceKind::GROUP, group);
     return groups.empty() || matches_name(groups, group);
 }
 

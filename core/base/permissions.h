@@ -1,7 +1,8 @@
-// What a named token may do. A pattern is a whole name, or a prefix followed by '*'.
+// What a client may do: a named token by its patterns, a Kafka user by its ACLs. A pattern is a whole name, or a prefix followed by '*'.
 // A dead-letter topic is covered by the patterns that match its source topic, and by its own whole name.
 #pragma once
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +17,30 @@ inline constexpr std::size_t TOKEN_NAME_BYTES_MAX = 64;
 // Of one token, in all its lists together.
 inline constexpr std::size_t TOKEN_PATTERN_COUNT_MAX = 32;
 
+// Both have the numbers of Kafka's resource types and operations.
+enum class ResourceKind : std::uint8_t { TOPIC = 2, GROUP = 3, CLUSTER = 4 };
+enum class Right : std::uint8_t {
+    ALL = 2,  // only in an ACL
+    CONSUME,
+    PUBLISH,
+    CREATE,
+    DELETE,
+    ALTER,
+    SEE,
+    ACT_AS_NODE,
+    SEE_SETTINGS,
+    ALTER_SETTINGS,
+    PUBLISH_IDEMPOTENTLY,
+};
+
+// The ACLs of one user at one address. Each answer follows the ACLs as they are at that moment.
+class UserRights {
+  public:
+    virtual ~UserRights() = default;
+    virtual bool allows(Right right, ResourceKind kind, std::string_view name) const = 0;
+    virtual bool may_publish_somewhere() const = 0;
+};
+
 struct Permissions {
     using Patterns = std::vector<std::string>;
     Patterns publish = {};
@@ -23,6 +48,11 @@ struct Permissions {
     Patterns administer = {};
     Patterns groups = {};  // empty: every group
     bool monitor = false;
+    // Only in a broker, and then there are no patterns. It is not encoded.
+    std::shared_ptr<const UserRights> user = nullptr;
+
+    // A topic has its native name, and the cluster none. For a group, a token also needs rights to the group's topics.
+    bool allows(Right right, ResourceKind kind, std::string_view name = {}) const;
 
     bool may_publish(std::string_view topic) const;
     bool may_consume(std::string_view topic) const;

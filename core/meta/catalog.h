@@ -25,10 +25,12 @@
 #include "core/base/ids.h"
 #include "core/base/result.h"
 #include "core/base/topic_settings.h"
+#include "core/meta/acl_table.h"
 #include "core/meta/group_id_pool.h"
 #include "core/meta/token_table.h"
 #include "core/meta/topic_ids.h"
 #include "core/meta/topic_retention.h"
+#include "core/meta/user_table.h"
 
 namespace mortar {
 
@@ -206,7 +208,7 @@ using MutationBody =
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
                  RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
                  TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced, PartitionsAdded,
-                 TopicConfigured>;
+                 TopicConfigured, CredentialChanged, AclsChanged>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -264,6 +266,8 @@ class Catalog {
     TopicId kafka_offsets_topic() const { return kafka_offsets_topic_; }
     const LedgerGenerations& ledger() const { return ledger_; }
     const TokenTable& tokens() const { return tokens_; }
+    const UserTable& users() const { return users_; }
+    const AclTable& acls() const { return acls_; }
     const std::set<std::uint64_t>& running_backups() const { return running_backups_; }
     std::uint16_t format() const { return format_; }
     Features features() const { return Features(format_); }
@@ -311,6 +315,9 @@ class Catalog {
     Result<void> check(const BackupEnded& body) const;
     Result<void> check(const PartitionsAdded& body) const;
     Result<void> check(const TopicConfigured& body) const;
+    Result<void> check(const CredentialChanged& body) const;
+    Result<void> check(const AclsChanged& body) const;
+    Result<void> check_user(const std::string& name) const;
     Result<void> check_settings(const TopicSettings& settings) const;
     Result<void> check_member_count(std::size_t count) const;
     Result<void> check_retention(TopicId topic_id, const std::vector<Sequence>& list) const;
@@ -335,6 +342,10 @@ class Catalog {
     void take(const Mutation& mutation, const PartitionsAdded& body);
     void take(const Mutation& mutation, const TopicConfigured& body);
     void take(const Mutation&, const TokenRevoked& body) { tokens_.apply(body); }
+    void take(const Mutation& mutation, const CredentialChanged& body) {
+        users_.apply(mutation.mutation_id, body);
+    }
+    void take(const Mutation&, const AclsChanged& body) { acls_.apply(body); }
     void take(const Mutation&, const BackupStarted& body) {
         running_backups_.insert(body.backup_id);
     }
@@ -362,6 +373,8 @@ class Catalog {
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;
     TokenTable tokens_;
+    UserTable users_;
+    AclTable acls_;
     std::set<std::uint64_t> running_backups_;
     std::uint16_t format_ = 1;
     LedgerGenerations ledger_;

@@ -1,5 +1,5 @@
 // The part of Catalog that depends on Features: the storage format itself, retention, moving groups, large groups, named
-// tokens, running backups, added partitions, topic settings, and the reuse of group ids.
+// tokens, users and ACLs, running backups, added partitions, topic settings, and the reuse of group ids.
 #include <string>
 
 #include "core/meta/catalog.h"
@@ -92,9 +92,41 @@ Result<void> Catalog::check(const MembersJoined& body) const {
 }
 
 Result<void> Catalog::check(const TokenCreated& body) const {
+    if (users_.all().contains(body.name) ||
+        (body.name != ACL_WILDCARD && acls_.mentions(body.name)))
+        return make_error(ErrorCode::TOKEN_CONFLICT,
+                          "a Kafka user of that name has a credential or an ACL");
     if (features().named_tokens) return tokens_.check(body);
     return make_error(ErrorCode::UPGRADE_REQUIRED,
                       "named tokens need storage format 2, and this cluster is at format 1");
+}
+
+Result<void> Catalog::check(const CredentialChanged& body) const {
+    MORTAR_TRY(check_user(body.user));
+    return users_.check(body);
+}
+
+Result<void> Catalog::check(const AclsChanged& body) const {
+    if (body.acls.empty()) return make_error(ErrorCode::INVALID_ARGUMENT, "no ACL is changed");
+    // A token may have taken the name since another request removed the same ACL.
+    for (const Acl& acl : body.acls)
+        MORTAR_TRY(check_user(body.is_removal ? "" : acl.user));
+    return acls_.check(body);
+}
+
+// Tokens and users never share a name, so no ACL can seem to restrict a token.
+Result<void> Catalog::check_user(const std::string& name) const {
+    if (!features().kafka_users)
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "users and ACLs need storage format 4: run mortarmq cluster upgrade");
+    for (const auto& [token_id, token] : tokens_.all()) {
+        if (token.grant.name == name)
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              name +
+                                  " is a named token, whose permissions are fixed: revoke it, or "
+                                  "use another name");
+    }
+    return {};
 }
 
 Result<void> Catalog::check(const BackupStarted& body) const {
@@ -250,6 +282,8 @@ void Catalog::lower_to_format_3() {
     static_assert(STORAGE_FORMAT_MAX == 4, "drop what the new format adds");
     MORTAR_ASSERT(format_ > 3);
     format_ = 3;
+    users_ = {};
+    acls_ = {};
     id_gap_range_ = 0;
     for (auto& [topic_id, topic] : topics_)
         topic.settings.clear();
@@ -280,12 +314,16 @@ void Catalog::encode_features(ByteWriter& writer, ByteSpan annex) const {
         writer.id(topic_id);
         topic.retention.encode(writer);
     }
-    if (tokens_.was_never_used() && running_backups_.empty()) return;
+    const bool has_users = !users_.all().empty() || !acls_.all().empty();
+    if (tokens_.was_never_used() && running_backups_.empty() && !has_users) return;
     writer.id(END_OF_TOPICS);
     tokens_.encode(writer);
     writer.u8(static_cast<std::uint8_t>(running_backups_.size()));
     for (const std::uint64_t backup_id : running_backups_)
         writer.u64(backup_id);
+    if (!has_users) return;
+    users_.encode(writer);
+    acls_.encode(writer);
 }
 
 Result<void> Catalog::decode_features(ByteReader& reader, ByteVector* annex) {
@@ -315,6 +353,9 @@ Result<void> Catalog::decode_tokens_and_backups(ByteReader& reader) {
             return make_error(ErrorCode::DAMAGED, "the state holds an impossible backup");
         running_backups_.insert(backup.backup_id);
     }
+    if (features().kafka_users && reader.remaining() > 0 &&
+        !(users_.decode(reader) && acls_.decode(reader)))
+        return make_error(ErrorCode::DAMAGED, "the state holds an impossible user or ACL");
     return {};
 }
 

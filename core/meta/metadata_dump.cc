@@ -48,6 +48,17 @@ struct Describe {
     std::string operator()(const TokenRevoked& body) const {
         return "token_id=" + std::to_string(body.token_id.value);
     }
+    std::string operator()(const CredentialChanged& body) const {
+        return "user=" + quoted(body.user) + " mechanism=SCRAM-SHA-" +
+               std::to_string(8 * digest_bytes(body.function)) +
+               (body.credential ? " iterations=" + std::to_string(body.credential->iterations)
+                                : " deleted");
+    }
+    std::string operator()(const AclsChanged& body) const {
+        std::vector<std::string> acls(body.acls.size());
+        std::ranges::transform(body.acls, acls.begin(), &Acl::to_string);
+        return (body.is_removal ? "removed=" : "added=") + list_of(acls);
+    }
     std::string operator()(const BackupStarted& body) const {
         return "backup_id=" + std::to_string(body.backup_id);
     }
@@ -222,6 +233,12 @@ bool dump_metadata_snapshot(ByteSpan file, const std::string& path, const DumpLi
     }
     for (const auto& [token_id, token] : catalog->tokens().all())
         line("token_id=" + std::to_string(token_id.value) + " " + Describe{}(token.grant));
+    for (const auto& [name, user] : catalog->users().all()) {
+        for (const auto& [function, credential] : user.credentials)
+            line(Describe{}(CredentialChanged{name, function, credential}));
+    }
+    for (const Acl& acl : catalog->acls().all())
+        line("acl=" + quoted(acl.to_string()));
     for (const std::uint64_t backup_id : catalog->running_backups())
         line(Describe{}(BackupStarted{backup_id}));
     return true;

@@ -27,6 +27,8 @@ bool changes_only_members(const MutationBody& body, GroupId group_id) {
 
 // Or ends what is half done: consuming goes on while the disk is full.
 bool makes_room(const MutationBody& body) {
+    if (const auto* acls = std::get_if<AclsChanged>(&body)) return acls->only_restricts();
+    if (const auto* user = std::get_if<CredentialChanged>(&body)) return !user->credential;
     return std::holds_alternative<TopicDeleted>(body) ||
            std::holds_alternative<GroupDeleted>(body) || std::holds_alternative<GroupMoved>(body) ||
            std::holds_alternative<MembersLeft>(body) ||

@@ -125,6 +125,12 @@ void put(ByteWriter& writer, const TopicConfigured& body) {
     put(writer, RetentionSet{body.topic_id, body.policy});
     encode_settings(writer, body.settings);
 }
+void put(ByteWriter& writer, const CredentialChanged& body) {
+    body.encode(writer);
+}
+void put(ByteWriter& writer, const AclsChanged& body) {
+    body.encode(writer);
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -227,6 +233,12 @@ void take_body(ByteReader& reader, TopicConfigured& body) {
     body.policy = decode_policy(reader);
     body.settings = decode_settings(reader);
 }
+void take_body(ByteReader& reader, CredentialChanged& body) {
+    body = CredentialChanged::decode(reader);
+}
+void take_body(ByteReader& reader, AclsChanged& body) {
+    body = AclsChanged::decode(reader);
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -287,6 +299,8 @@ struct PayloadSize {
     std::size_t operator()(const TopicConfigured& body) const {
         return 2 + RETENTION_POLICY_BYTES + settings_bytes(body.settings);
     }
+    std::size_t operator()(const CredentialChanged& body) const { return body.encoded_bytes(); }
+    std::size_t operator()(const AclsChanged& body) const { return body.encoded_bytes(); }
 };
 
 }  // namespace
@@ -344,6 +358,10 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<PartitionsAdded>(payload);
         case 23:
             return decode_as<TopicConfigured>(payload);
+        case 24:
+            return decode_as<CredentialChanged>(payload);
+        case 25:
+            return decode_as<AclsChanged>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -361,7 +379,8 @@ std::string_view mutation_name(const MutationBody& body) {
         "ledger_started",     "ledger_ended",     "format_raised",       "retention_set",
         "topic_aged",         "topic_trimmed",    "group_moved",         "members_joined",
         "token_created",      "token_revoked",    "backup_started",      "backup_ended",
-        "retention_advanced", "partitions_added", "topic_configured"};
+        "retention_advanced", "partitions_added", "topic_configured",    "credential_changed",
+        "acls_changed"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

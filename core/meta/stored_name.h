@@ -17,5 +17,11 @@ inline std::string take_name(ByteReader& reader) {
     const std::uint16_t size = reader.u16();
     return std::string(as_string_view(reader.bytes(size)));
 }
+// Leaves the reader failed unless the byte is 0 or 1.
+inline bool take_flag(ByteReader& reader) {
+    const std::uint8_t value = reader.u8();
+    if (value > 1) (void)reader.bytes(reader.remaining() + 1);
+    return value == 1;
+}
 
 }  // namespace mortar

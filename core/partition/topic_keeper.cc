@@ -123,7 +123,9 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
         ledgers_.insert(*change.ledger_started);
     } else if (const auto* ended = std::get_if<LedgerEnded>(&mutation.body)) {
         change.ledger_ended = ledger_log(ended->generation);
-    } else if (std::holds_alternative<TokenRevoked>(mutation.body) && listeners_.on_revoked) {
+    } else if ((std::holds_alternative<TokenRevoked>(mutation.body) ||
+                std::holds_alternative<CredentialChanged>(mutation.body)) &&
+               listeners_.on_revoked) {
         listeners_.on_revoked();
     }
     end_service(change);

@@ -1,11 +1,20 @@
 #include "core/kafka/call.h"
 
-#include <array>
-
 #include "core/kafka/group_rights.h"
 #include "core/kafka/topic_names.h"
 
 namespace mortar::kafka {
+namespace {
+
+std::string_view denied_action(Right right) {
+    if (right == Right::SEE) return "see topic";
+    if (right == Right::SEE_SETTINGS) return "see the settings of topic";
+    if (right == Right::PUBLISH) return "publish to";
+    if (right == Right::CONSUME) return "consume";
+    return right == Right::CREATE ? "create topic" : "administer topic";
+}
+
+}  // namespace
 
 // librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
 // metadata alone, and not on the cluster id, which a blank node lacks.
@@ -33,35 +42,34 @@ std::optional<BrokerAddress> Call::leader() const {
     return std::nullopt;
 }
 
+std::optional<std::vector<NodeId>> Call::catch_up_or_close() {
+    Result<std::vector<NodeId>> in_sync = node.controller.catch_up(fiber);
+    if (in_sync.ok()) return std::move(*in_sync);
+    close_reason = "this node has no current metadata: " + in_sync.error().to_string();
+    return std::nullopt;
+}
+
+const UserRights* Call::user() const {
+    return access.permissions() == nullptr ? nullptr : access.permissions()->user.get();
+}
+
 bool Call::has_right(Right right, std::string_view native_name) const {
-    const Permissions* permissions = access.permissions();
-    if (permissions == nullptr) return true;
-    switch (right) {
-        case Right::SEE:
-            return permissions->may_see(native_name);
-        case Right::PUBLISH:
-            return permissions->may_publish(native_name);
-        case Right::CONSUME:
-            return permissions->may_consume(native_name);
-        case Right::ADMINISTER:
-            return permissions->may_administer(native_name);
-    }
-    MORTAR_UNREACHABLE();
+    if (right == Right::CREATE && access.may(right, ResourceKind::CLUSTER)) return true;
+    return access.may(right, ResourceKind::TOPIC, native_name);
 }
 
 bool Call::require(Right right, std::string_view native_name) const {
-    constexpr std::array ACTIONS = {"see topic", "publish to", "consume", "administer topic"};
-    return access
-        .require(has_right(right, native_name), ACTIONS.at(static_cast<std::size_t>(right)),
-                 native_name)
-        .ok();
+    return access.require(has_right(right, native_name), denied_action(right), native_name).ok();
+}
+
+Status Call::require_on_cluster(Right right, std::string_view action) const {
+    const Result<void> allowed = access.require(access.may(right, ResourceKind::CLUSTER), action);
+    if (allowed.ok()) return {};
+    return {Code::CLUSTER_AUTHORIZATION_FAILED, allowed.error().detail};
 }
 
 bool Call::has_group_right(Right right, std::string_view group) const {
-    const Permissions* permissions = access.permissions();
-    if (permissions == nullptr || (right == Right::SEE && permissions->monitor)) return true;
-    return permissions->covers_group(group) &&
-           (!permissions->consume.empty() || !permissions->administer.empty());
+    return access.may(right, ResourceKind::GROUP, group);
 }
 
 bool Call::has_group_right(Right right, std::string_view group, Coordinator& coordinator) const {
@@ -71,14 +79,19 @@ bool Call::has_group_right(Right right, std::string_view group, Coordinator& coo
            may_use_group(*permissions, group, coordinator.topics());
 }
 
-FoundTopic Call::find_topic(std::string_view name, Right right) const {
+FoundTopic Call::find_any_topic(std::string_view name) const {
     std::optional<std::string> native = native_topic_name(name);
     if (!native) return {Code::UNKNOWN_TOPIC_OR_PARTITION};
-    if (!require(right, *native)) return {Code::TOPIC_AUTHORIZATION_FAILED, std::move(*native)};
     const Topic* topic = node.catalog().find_topic(*native);
     if (topic == nullptr) return {Code::UNKNOWN_TOPIC_OR_PARTITION, std::move(*native)};
     return {Code::NONE, std::move(*native), topic->topic_id, topic->partition_count,
             topic->created_by};
+}
+
+FoundTopic Call::find_topic(std::string_view name, Right right) const {
+    FoundTopic found = find_any_topic(name);
+    if (found.native_name.empty() || require(right, found.native_name)) return found;
+    return {Code::TOPIC_AUTHORIZATION_FAILED, std::move(found.native_name)};
 }
 
 FoundTopic Call::find_topic(const Uuid& id, Right right) const {

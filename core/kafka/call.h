@@ -1,5 +1,5 @@
 // A Call is one request of an authenticated client, with the look-ups and checks that the handlers share.
-// Suspends: open_coordinator, open_group.
+// Suspends: open_coordinator, open_group, catch_up_or_close.
 #pragma once
 
 #include "core/kafka/failed_batches.h"
@@ -9,8 +9,6 @@
 #include "core/session/access.h"
 
 namespace mortar::kafka {
-
-enum class Right : std::uint8_t { SEE, PUBLISH, CONSUME, ADMINISTER };
 
 inline constexpr Uuid NO_TOPIC_ID = {};
 // The id by which Kafka clients know a topic.
@@ -57,15 +55,23 @@ struct Call {
     // The nodes that this client can reach, and the leader if it is one of them.
     std::vector<BrokerAddress> brokers() const;
     std::optional<BrokerAddress> leader() const;
+    // The nodes that are in sync, the leader first. Otherwise it closes the connection, so that the client asks another node.
+    std::optional<std::vector<NodeId>> catch_up_or_close();
 
+    // Null unless the client is a SCRAM user.
+    const UserRights* user() const;
     bool has_right(Right right, std::string_view native_name) const;
     // The same, but a denial is logged.
     bool require(Right right, std::string_view native_name) const;
-    // Right::SEE or Right::CONSUME, as far as the name tells.
+    // CLUSTER_AUTHORIZATION_FAILED.
+    Status require_on_cluster(Right right, std::string_view action) const;
+    // As far as the name tells.
     bool has_group_right(Right right, std::string_view group) const;
-    // The same, and for every topic of the group.
+    // The same, and a token needs every topic of the group.
     bool has_group_right(Right right, std::string_view group, Coordinator& coordinator) const;
 
+    // For a request that needs a right on the cluster instead. UNKNOWN_TOPIC_OR_PARTITION.
+    FoundTopic find_any_topic(std::string_view name) const;
     // UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
     FoundTopic find_topic(std::string_view name, Right right) const;
     // UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED.

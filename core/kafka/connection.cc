@@ -12,6 +12,7 @@ namespace {
 
 // Responses that wait for a commit grow with their elements, however small the requests were.
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
+constexpr const char* REVOKED_REASON = "its token was revoked, or its password changed or deleted";
 
 }  // namespace
 
@@ -54,8 +55,9 @@ void Connection::abort() {
 }
 
 void Connection::end_if_revoked() {
+    if (alters_credentials_) return;
     if (outbox_.is_finished() || !login_.is_revoked()) return;
-    log_.warn("kafka_connection_closed", peer_, "its token was revoked");
+    log_.warn("kafka_connection_closed", peer_, REVOKED_REASON);
     abort();
 }
 
@@ -144,8 +146,11 @@ Result<void> Connection::wait_for_responses(Fiber& fiber) {
 
 Result<void> Connection::handle(Fiber& fiber, ByteSpan frame) {
     if (login_.expects_bare_message()) {
-        MORTAR_TRY(login_.on_message(fiber, frame));
-        outbox_.push(ByteVector(wire::LENGTH_BYTES));  // an empty frame
+        const std::string reply = MORTAR_TRY(login_.on_message(fiber, frame));
+        ByteVector framed;
+        ByteWriter(framed).u32(static_cast<std::uint32_t>(reply.size()));
+        ByteWriter(framed).bytes(as_byte_span(reply));
+        outbox_.push(std::move(framed));
         return {};
     }
     const Request request = MORTAR_TRY(admit_request(fiber, frame));
@@ -214,7 +219,10 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
               host,
               listener_,
               response};
+    alters_credentials_ = request.api->key == ApiKey::ALTER_USER_SCRAM_CREDENTIALS;
     dispatch(call, request);
+    if (std::exchange(alters_credentials_, false) && login_.is_revoked())
+        return make_error(ErrorCode::AUTH_FAILED, REVOKED_REASON);
     if (call.member_of) member_of_ = shown_name(*call.member_of);
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};

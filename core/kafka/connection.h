@@ -62,6 +62,8 @@ class Connection {
     std::string member_of_;  // as shown_name gives it
     Group reading_;
     bool is_stopped_ = false;
+    // A user that changes its own password gets the response before it is disconnected.
+    bool alters_credentials_ = false;
 };
 
 }  // namespace mortar::kafka

@@ -17,14 +17,14 @@ Error leader_silent() {
 }
 
 // Only a TopicCreation has a receipt.
-Result<TopicReceipt> change_topic(Fiber& fiber, TopicAdmin& topics, const Catalog& catalog,
-                                  const ControllerCall& call) {
+Result<TopicReceipt> carry_out(Fiber& fiber, TopicAdmin& topics, MetadataLog& metadata,
+                               const ControllerCall& call) {
     if (const auto* creation = std::get_if<TopicCreation>(&call))
         return topics.create(fiber, *creation);
     if (const auto* used = std::get_if<CreateByUse>(&call)) {
         MORTAR_TRY(topics.create(fiber, {used->topic}));
     } else if (const auto* set = std::get_if<SetRetention>(&call)) {
-        const Topic* topic = catalog.find_topic(set->topic);
+        const Topic* topic = metadata.catalog().find_topic(set->topic);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
         MORTAR_TRY(topics.alter(fiber, {topic->topic_id, set->change}));
     } else if (const auto* configuration = std::get_if<TopicConfiguration>(&call)) {
@@ -33,6 +33,10 @@ Result<TopicReceipt> change_topic(Fiber& fiber, TopicAdmin& topics, const Catalo
         MORTAR_TRY(topics.grow(fiber, *growth));
     } else if (const auto* deletion = std::get_if<TopicDeletion>(&call)) {
         MORTAR_TRY(topics.remove(fiber, *deletion));
+    } else if (const auto* credential = std::get_if<CredentialChanged>(&call)) {
+        MORTAR_TRY(metadata.propose(fiber, *credential));
+    } else if (const auto* acls = std::get_if<AclsChanged>(&call)) {
+        MORTAR_TRY(metadata.propose(fiber, *acls));
     } else {
         MORTAR_ASSERT(std::holds_alternative<CatchUp>(call));
     }
@@ -106,7 +110,7 @@ Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& cal
         return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
     const TopicReceipt topic =
-        MORTAR_TRY(change_topic(fiber, term->serving.topics, node_.metadata.catalog(), call));
+        MORTAR_TRY(carry_out(fiber, term->serving.topics, node_.metadata, call));
     CallOutcome outcome{node_.metadata.catalog().last_mutation(), {self_}, topic};
     for (const FollowerStatus& follower : node_.replica.status().followers) {
         if (follower.is_in_sync) outcome.in_sync.push_back(follower.node_id);

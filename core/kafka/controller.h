@@ -1,4 +1,5 @@
-// Controller carries out on the leader what Kafka clients may ask of any node: reading current metadata, and changing topics.
+// Controller carries out on the leader what Kafka clients may ask of any node: reading current metadata, and changing topics,
+// users and ACLs.
 // A follower calls the leader, and then waits until its own catalog is as recent as the leader's was.
 // The caller checks permissions.
 // Errors:   those of Gate::check and TopicAdmin; QUORUM_LOST if the leader does not respond, which leaves the outcome unknown.

@@ -40,6 +40,8 @@ struct CallWriter {
         out.id(call.topic_id);
     }
     void operator()(const ReportLogEnd&) {}
+    void operator()(const CredentialChanged& call) { call.encode(out); }
+    void operator()(const AclsChanged& call) { call.encode(out); }
 
     void operator()(const SettingChanges& changes) {
         MORTAR_ASSERT(changes.list.size() <= UINT16_MAX);
@@ -92,6 +94,10 @@ std::optional<ControllerCall> read_call(ByteReader& in, std::uint8_t number) {
             return TopicDeletion{take_name(in), in.id<TopicId>()};
         case 8:
             return ReportLogEnd();
+        case 9:
+            return CredentialChanged::decode(in);
+        case 10:
+            return AclsChanged::decode(in);
         default:
             return std::nullopt;
     }

@@ -6,6 +6,8 @@
 
 #include "core/base/bytes.h"
 #include "core/base/result.h"
+#include "core/meta/acl_table.h"
+#include "core/meta/user_table.h"
 #include "core/service/topic_change.h"
 
 namespace mortar::kafka {
@@ -22,8 +24,9 @@ struct SetRetention {
 struct ReportLogEnd {};
 
 // The number of a call is its place here, counted from 1.
-using ControllerCall = std::variant<CatchUp, CreateByUse, SetRetention, TopicCreation,
-                                    TopicConfiguration, TopicGrowth, TopicDeletion, ReportLogEnd>;
+using ControllerCall =
+    std::variant<CatchUp, CreateByUse, SetRetention, TopicCreation, TopicConfiguration, TopicGrowth,
+                 TopicDeletion, ReportLogEnd, CredentialChanged, AclsChanged>;
 
 // The lowest version of the peer protocol that has it.
 std::uint16_t peer_version_of(const ControllerCall& call);

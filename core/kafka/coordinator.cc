@@ -27,7 +27,8 @@ void expel_unauthorized(ConsumerGroup& group, const JoinGroupRequest& request, M
     const TopicNames topics = subscription_of(request);
     group.expel_if(
         [&topics](const Member& member) {
-            return member.permissions != nullptr && !may_consume_all(*member.permissions, topics);
+            return member.permissions != nullptr && member.permissions->user == nullptr &&
+                   !may_consume_all(*member.permissions, topics);
         },
         now);
 }

@@ -9,6 +9,11 @@ bool may_join(const Call& call, std::string_view group, TopicNames topics,
               Coordinator& coordinator) {
     const Permissions* permissions = call.access.permissions();
     if (permissions == nullptr) return true;
+    // A subscription holds back retention. Those of others must not count, because they outlast a change of the ACLs.
+    if (call.user() != nullptr)
+        return std::ranges::all_of(topics, [&call](const std::string& topic) {
+            return call.require(Right::CONSUME, topic);
+        });
     const TopicNames current = coordinator.topics_of(group);
     const bool starts_group = current.empty();
     const bool ignores_offsets =
@@ -33,8 +38,9 @@ std::int32_t operations_on_group(const Call& call, std::string_view name,
     const bool may_use = call.has_group_right(Right::CONSUME, name, coordinator);
     const bool administers = std::ranges::all_of(
         coordinator.topics_of(name),
-        [&call](const std::string& topic) { return call.has_right(Right::ADMINISTER, topic); });
-    return group_operations(may_use, may_use && administers);
+        [&call](const std::string& topic) { return call.has_right(Right::DELETE, topic); });
+    return group_operations(call.access.permissions(), name, may_use,
+                            call.user() != nullptr || (may_use && administers));
 }
 
 }  // namespace mortar::kafka

@@ -6,6 +6,7 @@ namespace mortar::kafka {
 namespace {
 
 bool reserves_group(const Permissions& permissions, std::string_view group) {
+    if (permissions.user != nullptr) return permissions.covers_group(group);
     return !permissions.groups.empty() && std::ranges::count(permissions.groups, "*") == 0 &&
            permissions.covers_group(group);
 }
@@ -18,6 +19,7 @@ bool may_consume_all(const Permissions& permissions, const TopicNames& topics) {
 }
 
 bool may_use_group(const Permissions& permissions, std::string_view group, GroupTopics& groups) {
+    if (permissions.user != nullptr) return true;
     const auto is_usable = [&](const std::string& topic) {
         return permissions.may_use_group(group, topic);
     };

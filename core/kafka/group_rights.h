@@ -1,4 +1,5 @@
 // What a named token may do with a Kafka group. As a native group belongs to its topic, a Kafka group belongs to all that it uses.
+// A user's ACLs name the group itself, so the group's topics do not matter to it.
 #pragma once
 
 #include "core/kafka/group_topics.h"

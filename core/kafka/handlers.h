@@ -54,5 +54,14 @@ ElectLeadersResponse serve(Call& call, const ElectLeadersRequest& request);
 ListPartitionReassignmentsResponse serve(Call& call,
                                          const ListPartitionReassignmentsRequest& request);
 DescribeClientQuotasResponse serve(Call& call, const DescribeClientQuotasRequest& request);
+// serve_acls.cc
+DescribeAclsResponse serve(Call& call, const DescribeAclsRequest& request);
+CreateAclsResponse serve(Call& call, const CreateAclsRequest& request);
+DeleteAclsResponse serve(Call& call, const DeleteAclsRequest& request);
+// serve_users.cc
+DescribeUserScramCredentialsResponse serve(Call& call,
+                                           const DescribeUserScramCredentialsRequest& request);
+AlterUserScramCredentialsResponse serve(Call& call,
+                                        const AlterUserScramCredentialsRequest& request);
 
 }  // namespace mortar::kafka

@@ -2,12 +2,14 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
+#include "core/kafka/user_rights.h"
 #include "core/session/limits.h"
 
 namespace mortar::kafka {
 namespace {
 
-constexpr std::string_view SASL_MECHANISM = "PLAIN";
+constexpr const char* SCRAM_SHA_256 = "SCRAM-SHA-256";
+constexpr const char* SCRAM_SHA_512 = "SCRAM-SHA-512";
 constexpr std::size_t LOGGED_CLIENT_ID_BYTES_MAX = 128;
 
 // An address may have passed to another node or cluster since the client learned it (KIP-1242).
@@ -53,11 +55,18 @@ void list_features(std::uint16_t storage_format, ApiVersionsResponse& response) 
 
 }  // namespace
 
+bool Login::is_revoked() const {
+    if (!principal_) return false;
+    if (scram_ != nullptr) return !scram_->is_current(node_.catalog().users());
+    return !is_still_accepted(auth_, *principal_);
+}
+
 Result<Access*> Login::access(std::string_view client_id) {
     if (access_) return &*access_;
     if (!principal_)
-        return make_error(ErrorCode::NOT_AUTHENTICATED,
-                          "a token is needed: use SASL/PLAIN with the token as the password");
+        return make_error(
+            ErrorCode::NOT_AUTHENTICATED,
+            "a token is needed: use SASL/PLAIN with the token as the password, or SASL/SCRAM");
     step_ = Step::DONE;
     return &access_.emplace(node_.env, auth_, peer_, *principal_,
                             std::string(client_id.substr(0, LOGGED_CLIENT_ID_BYTES_MAX)));
@@ -81,7 +90,8 @@ Result<void> Login::serve(Fiber& fiber, const Request& request, Response& respon
             on_handshake(request.version, request.as<SaslHandshakeRequest>());
         response.set(&answer);
         if (answer.code == Code::UNSUPPORTED_SASL_MECHANISM)
-            return make_error(ErrorCode::AUTH_FAILED, "the only SASL mechanism is PLAIN");
+            return make_error(ErrorCode::AUTH_FAILED,
+                              "the SASL mechanisms are PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512");
     } else {
         SaslAuthenticateResponse answer =
             MORTAR_TRY(on_authenticate(fiber, request.as<SaslAuthenticateRequest>()));
@@ -95,8 +105,13 @@ Result<void> Login::serve(Fiber& fiber, const Request& request, Response& respon
 SaslHandshakeResponse Login::on_handshake(std::int16_t version,
                                           const SaslHandshakeRequest& request) {
     if (step_ != Step::HANDSHAKE) return {Code::ILLEGAL_SASL_STATE};
-    const std::vector<std::string> mechanisms{std::string(SASL_MECHANISM)};
-    if (request.mechanism != SASL_MECHANISM) return {Code::UNSUPPORTED_SASL_MECHANISM, mechanisms};
+    const std::vector<std::string> mechanisms{"PLAIN", SCRAM_SHA_256, SCRAM_SHA_512};
+    if (std::ranges::count(mechanisms, request.mechanism) == 0)
+        return {Code::UNSUPPORTED_SASL_MECHANISM, mechanisms};
+    if (request.mechanism == SCRAM_SHA_256)
+        scram_ = std::make_unique<ScramExchange>(HashFunction::SHA_256);
+    if (request.mechanism == SCRAM_SHA_512)
+        scram_ = std::make_unique<ScramExchange>(HashFunction::SHA_512);
     principal_.reset();
     step_ = version == 0 ? Step::BARE_MESSAGE : Step::MESSAGE;
     return {Code::NONE, mechanisms};
@@ -107,16 +122,46 @@ Result<SaslAuthenticateResponse> Login::on_authenticate(Fiber& fiber,
     if (step_ != Step::MESSAGE)
         return SaslAuthenticateResponse{
             {Code::ILLEGAL_SASL_STATE, "SaslAuthenticate must follow SaslHandshake"}};
-    const Result<void> accepted = on_message(fiber, request.message);
-    if (accepted.ok()) return SaslAuthenticateResponse();
+    const Result<std::string> accepted = on_message(fiber, request.message);
+    if (accepted.ok()) {
+        const ByteSpan reply = as_byte_span(*accepted);
+        return SaslAuthenticateResponse{{}, {reply.begin(), reply.end()}};
+    }
     if (!accepted.is(ErrorCode::AUTH_FAILED)) return accepted.error();
     return SaslAuthenticateResponse{{Code::SASL_AUTHENTICATION_FAILED, accepted.error().detail}};
 }
 
-Result<void> Login::on_message(Fiber& fiber, ByteSpan message) {
+Result<std::string> Login::on_message(Fiber& fiber, ByteSpan message) {
+    if (scram_ == nullptr) {
+        MORTAR_TRY(on_plain_message(fiber, as_string_view(message)));
+        return std::string();
+    }
+    Result<std::string> reply = on_scram_message(fiber, as_string_view(message));
+    if (!reply.is(ErrorCode::AUTH_FAILED)) return reply;
+    MORTAR_TRY(node_.env.scheduler.sleep_until(
+        fiber, deadline_after(node_.env.clock, AUTH_FAILURE_DELAY)));
+    node_.env.log.warn("auth_failed", {{"peer", peer_}});
+    return reply;
+}
+
+Result<std::string> Login::on_scram_message(Fiber& fiber, std::string_view text) {
+    if (scram_->has_challenged()) {
+        step_ = Step::DONE;
+        std::string reply = MORTAR_TRY(scram_->verify(text, node_.catalog().users()));
+        principal_ = principal_of_user(node_.metadata, scram_->user(), peer_);
+        return reply;
+    }
+    // Otherwise a node that is behind would accept an old password, and refuse the new one.
+    MORTAR_TRY(node_.controller.catch_up(fiber));
+    if (!node_.catalog().features().kafka_users)
+        return make_error(ErrorCode::AUTH_FAILED,
+                          "SCRAM needs storage format 4: run mortarmq cluster upgrade");
+    return scram_->challenge(text, node_.catalog().users(), to_hex(draw_secret(node_.env.rng)));
+}
+
+Result<void> Login::on_plain_message(Fiber& fiber, std::string_view text) {
     step_ = Step::DONE;
     // RFC 4616: two names and the password, separated by NUL. The token alone says who the client is.
-    const std::string_view text = as_string_view(message);
     if (std::ranges::count(text, '\0') != 2)
         return make_error(ErrorCode::AUTH_FAILED, "the SASL/PLAIN message is malformed");
     const std::string_view token = text.substr(text.rfind('\0') + 1);

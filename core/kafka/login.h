@@ -1,4 +1,5 @@
-// Login serves what a connection may ask before it is authenticated: ApiVersions, and SASL/PLAIN with a token as the password.
+// Login serves what a connection may ask before it is authenticated: ApiVersions, SASL/PLAIN with a token as the password,
+// and SASL/SCRAM for users.
 // Errors:   any error closes the connection. With AUTH_FAILED, the response is sent first.
 // Suspends: what takes Fiber&.
 #pragma once
@@ -6,6 +7,7 @@
 #include "core/kafka/messages/login.h"
 #include "core/kafka/node.h"
 #include "core/kafka/response_queue.h"
+#include "core/kafka/scram.h"
 #include "core/session/access.h"
 
 namespace mortar::kafka {
@@ -19,16 +21,16 @@ class Login {
     bool is_authenticated() const { return principal_.has_value(); }
     // Null until the first request after the login.
     const Access* granted_access() const { return access_ ? &*access_ : nullptr; }
-    bool is_revoked() const { return principal_ && !is_still_accepted(auth_, *principal_); }
+    bool is_revoked() const;
     // For any other request. It ends the login. NOT_AUTHENTICATED.
     Result<Access*> access(std::string_view client_id);
 
     static bool serves(ApiKey key);
     Result<void> serve(Fiber& fiber, const Request& request, Response& response);
-    // After a handshake of version 0, the message comes in a frame without a header.
+    // After a handshake of version 0, messages come in frames without a header.
     bool expects_bare_message() const { return step_ == Step::BARE_MESSAGE; }
-    // AUTH_FAILED only if the token is known to be wrong, because clients then give up.
-    Result<void> on_message(Fiber& fiber, ByteSpan message);
+    // Returns the reply. AUTH_FAILED only if the password is known to be wrong, because clients then give up.
+    Result<std::string> on_message(Fiber& fiber, ByteSpan message);
 
   private:
     enum class Step : std::uint8_t { HANDSHAKE, MESSAGE, BARE_MESSAGE, DONE };
@@ -36,11 +38,14 @@ class Login {
     SaslHandshakeResponse on_handshake(std::int16_t version, const SaslHandshakeRequest& request);
     Result<SaslAuthenticateResponse> on_authenticate(Fiber& fiber,
                                                      const SaslAuthenticateRequest& request);
+    Result<void> on_plain_message(Fiber& fiber, std::string_view text);
+    Result<std::string> on_scram_message(Fiber& fiber, std::string_view text);
 
     Node& node_;
     const ClientAuth& auth_;
     std::string peer_;
     Step step_ = Step::HANDSHAKE;
+    std::unique_ptr<ScramExchange> scram_;  // null with PLAIN
     std::optional<Principal> principal_;
     std::optional<Access> access_;
 };

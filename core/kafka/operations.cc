@@ -3,44 +3,41 @@
 namespace mortar::kafka {
 namespace {
 
-constexpr std::int32_t MAY_READ = 1 << 3;
-constexpr std::int32_t MAY_WRITE = 1 << 4;
-constexpr std::int32_t MAY_CREATE = 1 << 5;
-constexpr std::int32_t MAY_DELETE = 1 << 6;
-constexpr std::int32_t MAY_ALTER = 1 << 7;
-constexpr std::int32_t MAY_DESCRIBE = 1 << 8;
-constexpr std::int32_t MAY_ACT_ON_CLUSTER = 1 << 9;
-constexpr std::int32_t MAY_DESCRIBE_CONFIGS = 1 << 10;
-constexpr std::int32_t MAY_ALTER_CONFIGS = 1 << 11;
-constexpr std::int32_t MAY_WRITE_IDEMPOTENTLY = 1 << 12;
+std::int32_t operation_bits(const Permissions* permissions, ResourceKind kind,
+                            std::string_view name, std::initializer_list<Right> rights) {
+    std::int32_t bits = 0;
+    for (const Right right : rights) {
+        if (permissions == nullptr || permissions->allows(right, kind, name))
+            bits |= 1 << static_cast<int>(right);
+    }
+    return bits;
+}
 
 }  // namespace
 
 std::int32_t cluster_operations(const Permissions* permissions) {
-    const bool may_all = permissions == nullptr;
-    std::int32_t operations = MAY_DESCRIBE_CONFIGS;
-    if (may_all || !permissions->publish.empty()) operations |= MAY_WRITE_IDEMPOTENTLY;
-    if (may_all || permissions->may_monitor()) operations |= MAY_DESCRIBE;
-    if (may_all || permissions->is_administrator())
-        operations |= MAY_CREATE | MAY_ALTER | MAY_ACT_ON_CLUSTER | MAY_ALTER_CONFIGS;
-    return operations;
+    if (permissions != nullptr && permissions->user != nullptr &&
+        !permissions->allows(Right::SEE, ResourceKind::CLUSTER))
+        return 0;
+    return operation_bits(
+        permissions, ResourceKind::CLUSTER, {},
+        {Right::CREATE, Right::ALTER, Right::SEE, Right::ACT_AS_NODE, Right::SEE_SETTINGS,
+         Right::ALTER_SETTINGS, Right::PUBLISH_IDEMPOTENTLY});
 }
 
 std::int32_t topic_operations(const Permissions* permissions, std::string_view native_name) {
-    const bool may_all = permissions == nullptr;
-    std::int32_t operations = 0;
-    if (may_all || permissions->may_see(native_name))
-        operations |= MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
-    if (may_all || permissions->may_consume(native_name)) operations |= MAY_READ;
-    if (may_all || permissions->may_publish(native_name)) operations |= MAY_WRITE;
-    if (may_all || permissions->may_administer(native_name))
-        operations |= MAY_CREATE | MAY_DELETE | MAY_ALTER | MAY_ALTER_CONFIGS;
-    return operations;
+    return operation_bits(permissions, ResourceKind::TOPIC, native_name,
+                          {Right::CONSUME, Right::PUBLISH, Right::CREATE, Right::DELETE,
+                           Right::ALTER, Right::SEE, Right::SEE_SETTINGS, Right::ALTER_SETTINGS});
 }
 
-std::int32_t group_operations(bool may_use, bool may_delete) {
-    return MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS | (may_use ? MAY_READ : 0) |
-           (may_delete ? MAY_DELETE | MAY_ALTER_CONFIGS : 0);
+std::int32_t group_operations(const Permissions* permissions, std::string_view group, bool may_use,
+                              bool may_delete) {
+    const auto bits = [&](std::initializer_list<Right> rights) {
+        return operation_bits(permissions, ResourceKind::GROUP, group, rights);
+    };
+    return bits({Right::SEE, Right::SEE_SETTINGS}) | (may_use ? bits({Right::CONSUME}) : 0) |
+           (may_delete ? bits({Right::DELETE, Right::ALTER_SETTINGS}) : 0);
 }
 
 }  // namespace mortar::kafka

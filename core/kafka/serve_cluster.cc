@@ -96,8 +96,7 @@ std::vector<TopicSummary> named_topics(Call& call,
         if (found.code == Code::UNKNOWN_TOPIC_OR_PARTITION) {
             if (!is_current || clock.now() >= deadline) {
                 found.code = Code::LEADER_NOT_AVAILABLE;
-            } else if (may_create &&
-                       !call.access.require(TopicAction::CREATE, found.native_name).ok()) {
+            } else if (may_create && !call.require(Right::CREATE, found.native_name)) {
                 found.code = Code::TOPIC_AUTHORIZATION_FAILED;
             } else if (may_create) {
                 found = create_by_use(call, name, found.native_name);

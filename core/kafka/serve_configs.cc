@@ -18,7 +18,7 @@ Status catch_up(Call& call) {
 Status describe_settings(const Call& call, const DescribeConfigsRequest::Resource& resource,
                          std::vector<DescribedConfig>& settings) {
     if (resource.type == ResourceType::TOPIC) {
-        const FoundTopic topic = call.find_topic(resource.name, Right::SEE);
+        const FoundTopic topic = call.find_topic(resource.name, Right::SEE_SETTINGS);
         if (topic.native_name.empty()) return {Code::INVALID_TOPIC_EXCEPTION};
         if (topic.code != Code::NONE) return {topic.code};
         const Topic& stored = *call.node.catalog().find_topic(topic.topic_id);
@@ -27,6 +27,10 @@ Status describe_settings(const Call& call, const DescribeConfigsRequest::Resourc
             call.node.config);
     } else if (resource.type != ResourceType::BROKER) {
         return {Code::INVALID_REQUEST, "only topics and brokers have settings"};
+    } else if (Status allowed =
+                   call.require_on_cluster(Right::SEE_SETTINGS, "see a broker's settings");
+               !allowed.ok()) {
+        return allowed;
     } else if (!resource.name.empty()) {
         const std::string self = std::to_string(call.node.config.node_id.value);
         if (resource.name != self) return {Code::INVALID_REQUEST, "this is broker " + self};
@@ -61,7 +65,7 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
                       const AlterConfigsRequest::Resource& resource) {
     if (resource.type != ResourceType::TOPIC)
         return {Code::INVALID_REQUEST, "only the settings of a topic can be changed"};
-    const FoundTopic topic = call.find_topic(resource.name, Right::ADMINISTER);
+    const FoundTopic topic = call.find_topic(resource.name, Right::ALTER_SETTINGS);
     if (topic.code != Code::NONE) return {topic.code};
     for (const ConfigChange& each : resource.changes) {
         if (!each.value && each.operation != ConfigChange::Operation::DELETE)

@@ -33,6 +33,7 @@ class Fetch {
     Fetch& operator=(const Fetch&) = delete;
 
     FetchResponse run() {
+        const MutationId resolved_at = call_.node.catalog().last_mutation();
         resolve();
         check_histories();
         const MonoTime deadline = deadline_after(
@@ -43,6 +44,7 @@ class Fetch {
         }
         if (resume_at_ > env_.clock.recent())
             (void)env_.scheduler.sleep_until(call_.fiber, resume_at_);
+        if (call_.node.catalog().last_mutation() != resolved_at) check_rights_again();
         return respond();
     }
 
@@ -92,6 +94,16 @@ class Fetch {
             code = check_epoch(call_.node, term(), wanted.leader_epoch);
         }
         sources_.push_back({key, code, position.sequence, clamped_bytes(wanted.bytes_max)});
+    }
+
+    // An ACL may have changed during the wait.
+    void check_rights_again() {
+        if (call_.user() == nullptr) return;
+        for (Source& source : sources_) {
+            const Topic* topic = call_.node.catalog().find_topic(source.key.topic_id);
+            if (topic != nullptr && !call_.require(Right::CONSUME, topic->name))
+                source.code = Code::TOPIC_AUTHORIZATION_FAILED;
+        }
     }
 
     void check_histories() {

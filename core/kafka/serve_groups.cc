@@ -58,12 +58,13 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
 }
 
 Code delete_group(Call& call, std::string_view name) {
-    const auto [code, coordinator] = call.open_group(name, Right::CONSUME);
+    const auto [code, coordinator] = call.open_group(name, Right::DELETE);
     if (code != Code::NONE) return code;
-    if (const Offsets* offsets = coordinator->offsets_of(name)) {
+    // A token has that right through the topics.
+    if (const Offsets* offsets = call.user() == nullptr ? coordinator->offsets_of(name) : nullptr) {
         for (const auto& offset : *offsets) {
             const Topic* topic = topic_of(offset, call.node.catalog());
-            if (topic != nullptr && !call.require(Right::ADMINISTER, topic->name))
+            if (topic != nullptr && !call.require(Right::DELETE, topic->name))
                 return Code::GROUP_AUTHORIZATION_FAILED;
         }
     }
@@ -155,7 +156,8 @@ ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
         for (const auto& group : coordinator->groups()) {
             const GroupProtocol::Summary summary = group.second.group->summary();
             if (!has_state(summary.state) || !has_type(summary.type)) continue;
-            if (call.has_group_right(Right::SEE, group.first, *coordinator))
+            if (call.access.may(Right::SEE, ResourceKind::CLUSTER) ||
+                call.has_group_right(Right::SEE, group.first, *coordinator))
                 groups.push_back({group.first, std::string(summary.protocol_type),
                                   std::string(summary.state), std::string(summary.type)});
         }

@@ -14,23 +14,8 @@ constexpr std::string_view QUORUM_TOPIC = "__cluster_metadata";
 // In one response.
 constexpr std::size_t DESCRIBED_PRODUCER_COUNT_MAX = 250'000;
 
-Status cluster_status(const Result<void>& allowed) {
-    return allowed.ok() ? Status()
-                        : Status{Code::CLUSTER_AUTHORIZATION_FAILED, allowed.error().detail};
-}
-
 Status check_monitor(const Call& call) {
-    const Permissions* permissions = call.access.permissions();
-    return cluster_status(call.access.require(permissions == nullptr || permissions->may_monitor(),
-                                              "monitor the cluster"));
-}
-
-// The nodes that are in sync, the leader first. Otherwise it closes the connection, so that the client asks another node.
-std::optional<std::vector<NodeId>> catch_up_or_close(Call& call) {
-    Result<std::vector<NodeId>> in_sync = call.node.controller.catch_up(call.fiber);
-    if (in_sync.ok()) return std::move(*in_sync);
-    call.close_reason = "this node has no current metadata: " + in_sync.error().to_string();
-    return std::nullopt;
+    return call.require_on_cluster(Right::SEE, "monitor the cluster");
 }
 
 // Visits the partitions on this node, for each topic that Kafka clients can name.
@@ -114,7 +99,7 @@ DescribeClusterResponse serve(Call& call, const DescribeClusterRequest& request)
         return {{request.endpoint == Endpoint::CONTROLLER ? Code::MISMATCHED_ENDPOINT_TYPE
                                                           : Code::UNSUPPORTED_ENDPOINT_TYPE,
                  "this is a broker's endpoint: use bootstrap.servers"}};
-    const std::optional<std::vector<NodeId>> in_sync = catch_up_or_close(call);
+    const std::optional<std::vector<NodeId>> in_sync = call.catch_up_or_close();
     if (!in_sync) return {};
     DescribeClusterResponse response{
         {}, to_hex(call.node.promises.cluster_id()), in_sync->front().value};
@@ -135,7 +120,7 @@ DescribeQuorumResponse serve(Call& call, const DescribeQuorumRequest& request) {
                 response.topics.back().partitions.push_back(
                     {index, {Code::UNKNOWN_TOPIC_OR_PARTITION}});
         }
-    } else if (const std::optional<std::vector<NodeId>> in_sync = catch_up_or_close(call)) {
+    } else if (const std::optional<std::vector<NodeId>> in_sync = call.catch_up_or_close()) {
         response.topics.push_back(
             {std::string(QUORUM_TOPIC), {describe_quorum(call, in_sync->front())}});
         response.nodes = peer_listeners(call.node.config);
@@ -191,11 +176,10 @@ DescribeProducersResponse serve(Call& call, const DescribeProducersRequest& requ
 ElectLeadersResponse serve(Call& call, const ElectLeadersRequest& request) {
     using Elected = ElectLeadersResponse::Partition;
     using Type = ElectLeadersRequest::Type;
-    ElectLeadersResponse response{
-        cluster_status(call.access.check_administrator("elect leaders")).code};
+    ElectLeadersResponse response{call.require_on_cluster(Right::ALTER, "elect leaders").code};
     if (request.type != Type::PREFERRED && request.type != Type::UNCLEAN)
         response.code = Code::INVALID_REQUEST;
-    if (response.code == Code::NONE && !catch_up_or_close(call)) return response;
+    if (response.code == Code::NONE && !call.catch_up_or_close()) return response;
     if (!request.topics) {
         const auto report = [&request](TopicResult<Elected>& topic, std::int32_t index,
                                        const Partition& partition) {
@@ -206,9 +190,8 @@ ElectLeadersResponse serve(Call& call, const ElectLeadersRequest& request) {
         return response;
     }
     for (const TopicOf<std::int32_t>& asked : *request.topics) {
-        const FoundTopic topic = response.code == Code::NONE
-                                     ? call.find_topic(asked.name, Right::SEE)
-                                     : FoundTopic{response.code};
+        const FoundTopic topic = response.code == Code::NONE ? call.find_any_topic(asked.name)
+                                                             : FoundTopic{response.code};
         response.topics.push_back({std::string(asked.name)});
         for (const std::int32_t index : asked.partitions) {
             Code code = topic.code_of(index);
@@ -226,8 +209,10 @@ ListPartitionReassignmentsResponse serve(Call& call, const ListPartitionReassign
 }
 
 // There are no quotas.
-DescribeClientQuotasResponse serve(Call&, const DescribeClientQuotasRequest& request) {
-    DescribeClientQuotasResponse response;
+DescribeClientQuotasResponse serve(Call& call, const DescribeClientQuotasRequest& request) {
+    DescribeClientQuotasResponse response{
+        call.require_on_cluster(Right::SEE_SETTINGS, "see quotas")};
+    if (!response.status.ok()) return response;
     for (const std::string_view type : request.entity_types) {
         if (type != "user" && type != "client-id" && type != "ip")
             return {{Code::UNSUPPORTED_VERSION, "the entity types are user, client-id and ip"}};

@@ -14,20 +14,20 @@ constexpr std::size_t OFFSET_METADATA_BYTES_MAX = 4096;
 // Of OffsetCommit and OffsetFetch.
 constexpr std::int16_t OFFSETS_BY_ID_VERSION = 10;
 
-// As with a native group, both a consumer and an administrator of the topic may move it.
+// As with a native group, a token that administers the topic may move the group too.
+Right right_to_move(const Call& call, std::string_view native_name) {
+    const bool administers = call.user() == nullptr && call.has_right(Right::ALTER, native_name);
+    return administers ? Right::ALTER : Right::CONSUME;
+}
+
 FoundTopic find_for_group(const Call& call, Code group_code, std::string_view name) {
     if (group_code != Code::NONE) return {group_code};
-    const bool administers =
-        call.has_right(Right::ADMINISTER, native_topic_name(name).value_or(""));
-    return call.find_topic(name, administers ? Right::ADMINISTER : Right::CONSUME);
+    return call.find_topic(name, right_to_move(call, native_topic_name(name).value_or("")));
 }
 
 FoundTopic find_for_group(const Call& call, Code group_code, const Uuid& id) {
     if (group_code != Code::NONE) return {group_code};
-    FoundTopic topic = call.find_topic(id, Right::SEE);
-    if (topic.code != Code::NONE || call.has_right(Right::ADMINISTER, topic.native_name))
-        return topic;
-    return call.find_topic(id, Right::CONSUME);
+    return call.find_topic(id, right_to_move(call, call.find_topic(id, Right::SEE).native_name));
 }
 
 // A commit without a member starts a group too.
@@ -251,7 +251,7 @@ OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
 }
 
 OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request) {
-    auto [code, coordinator] = call.open_group(request.group, Right::CONSUME);
+    auto [code, coordinator] = call.open_group(request.group, Right::DELETE);
     if (request.group.empty()) code = Code::INVALID_GROUP_ID;
     if (code == Code::NONE) code = check_offset_deletion(*coordinator, request.group);
     std::vector<Code> codes;

@@ -202,7 +202,7 @@ DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request) {
                               start.ok() ? nullptr : &start.error());
         return start;
     };
-    return {serve_positions(call, request.topics, Right::ADMINISTER, resolve)};
+    return {serve_positions(call, request.topics, Right::DELETE, resolve)};
 }
 
 }  // namespace mortar::kafka

@@ -343,6 +343,9 @@ std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request
 
 InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request) {
     if (request.transactional_id) return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
+    if (call.user() != nullptr && !call.user()->may_publish_somewhere() &&
+        !call.require_on_cluster(Right::PUBLISH_IDEMPOTENTLY, "publish to any topic").ok())
+        return {Code::CLUSTER_AUTHORIZATION_FAILED};
     if ((request.producer_id == -1) != (request.producer_epoch == -1))
         return {Code::INVALID_REQUEST};
     // Without a transactional id, a producer that has an id gets a new one too.

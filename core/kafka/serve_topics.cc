@@ -65,7 +65,7 @@ Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& p
 
 Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTopic& topic,
                     CreateTopicsResponse::Topic& result, TopicSettings& stored) {
-    const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
+    const FoundTopic found = call.find_topic(topic.name, Right::CREATE);
     if (found.native_name.empty())
         return Status{
             Code::INVALID_TOPIC_EXCEPTION,
@@ -90,6 +90,10 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
         if (!created->topic.is_new) return exists;
         result.id = uuid_of(created->topic.topic_id, created->topic.created_by);
     }
+    if (!call.has_right(Right::SEE_SETTINGS, found.native_name)) {
+        result.configs_code = Code::TOPIC_AUTHORIZATION_FAILED;
+        return {};
+    }
     result.partition_count = partition_count;
     result.replication_factor = static_cast<std::int16_t>(call.node.config.peers.size());
     stored = std::move(preview->settings);
@@ -113,7 +117,7 @@ Status check_growth(const GrownTopic& topic, const Config& config, std::uint16_t
 }
 
 Status grow_topic(Call& call, const CreatePartitionsRequest& request, const GrownTopic& topic) {
-    const FoundTopic found = call.find_topic(topic.name, Right::ADMINISTER);
+    const FoundTopic found = call.find_topic(topic.name, Right::ALTER);
     if (found.code != Code::NONE) return Status{found.code};
     if (Status status = check_growth(topic, call.node.config, found.partition_count); !status.ok())
         return status;
@@ -136,8 +140,11 @@ Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& t
     const bool is_by_id = topic.id != NO_TOPIC_ID;
     if (topic.name.has_value() == is_by_id)
         return {Code::INVALID_REQUEST, "give either the name or the id of a topic"};
-    const FoundTopic found = topic.name ? call.find_topic(*topic.name, Right::ADMINISTER)
-                                        : call.find_topic(topic.id, Right::ADMINISTER);
+    const FoundTopic found = topic.name ? call.find_topic(*topic.name, Right::DELETE)
+                                        : call.find_topic(topic.id, Right::DELETE);
+    // As in Kafka, an ACL that hides a topic also protects it.
+    if (!found.native_name.empty() && !call.require(Right::SEE, found.native_name))
+        return {Code::TOPIC_AUTHORIZATION_FAILED};
     if (found.code != Code::NONE) return Status{found.code};
     topic.name = kafka_topic_name(found.native_name);
     topic.id = found.uuid();
@@ -191,7 +198,9 @@ CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
     const std::size_t count = results.size();
     auto with_settings = [&call, owned = std::move(results)](std::size_t index) {
         CreateTopicsResponse::Topic result = owned[index].first;
-        if (!result.status.ok() || call.version < FIRST_CREATION_WITH_SETTINGS) return result;
+        if (!result.status.ok() || result.configs_code ||
+            call.version < FIRST_CREATION_WITH_SETTINGS)
+            return result;
         if (index < DESCRIBED_CREATION_COUNT_MAX) {
             result.configs = topic_settings(owned[index].second, call.node.config);
         } else {

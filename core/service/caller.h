@@ -26,6 +26,9 @@ class Caller {
     const std::string& client_name() const { return identity_.client_name; }
     // Null: everything is allowed.
     const Permissions* permissions() const { return identity_.permissions.get(); }
+    bool may(Right right, ResourceKind kind, std::string_view name = {}) const {
+        return permissions() == nullptr || permissions()->allows(right, kind, name);
+    }
 
     // name: from the request, so the client knows it.
     Result<void> require(bool is_allowed, std::string_view action, std::string_view name = {});

@@ -10,4 +10,5 @@
 #include "core/kafka/messages/offsets.h"
 #include "core/kafka/messages/positions.h"
 #include "core/kafka/messages/records.h"
+#include "core/kafka/messages/security.h"
 #include "core/kafka/messages/topics.h"

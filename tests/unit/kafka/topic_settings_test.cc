@@ -86,14 +86,17 @@ TEST(ControllerCalls, keep_the_bytes_of_peer_protocol_5) {
 
 TEST(ControllerCalls, round_trip_and_refuse_every_prefix) {
     const SettingChanges changes{{{"a", "b", SettingChange::Operation::APPEND}}, true};
-    const std::vector<ControllerCall> calls{CatchUp(),
-                                            CreateByUse{"t"},
-                                            SetRetention{"t", {1, 2}},
-                                            TopicCreation{"t", 3, changes},
-                                            TopicConfiguration{TopicId(70'001), changes},
-                                            TopicGrowth{ORDERS, 4, true},
-                                            TopicDeletion{"t", ORDERS},
-                                            ReportLogEnd()};
+    const std::vector<ControllerCall> calls{
+        CatchUp(),
+        CreateByUse{"t"},
+        SetRetention{"t", {1, 2}},
+        TopicCreation{"t", 3, changes},
+        TopicConfiguration{TopicId(70'001), changes},
+        TopicGrowth{ORDERS, 4, true},
+        TopicDeletion{"t", ORDERS},
+        ReportLogEnd(),
+        CredentialChanged{"u", HashFunction::SHA_512, ScramCredential{4096, ByteVector(3)}},
+        AclsChanged{true, {Acl{"u"}}}};
     ASSERT_EQ(calls.size(), std::variant_size_v<ControllerCall>);
     for (const ControllerCall& call : calls) {
         const ByteVector bytes = encode_call(7, call);

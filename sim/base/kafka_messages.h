@@ -20,11 +20,11 @@ struct SaslAuthenticate {
     static constexpr Api API = {"SaslAuthenticate", 36, 0, 2, 2};
     struct Response {
         std::int16_t error = 0;
+        NullableString message = {};
+        ByteVector challenge = {};
         void code(Coder& io) {
-            io(error);
-            io.unused<NullableString>(0);  // message
-            io.unused<ByteVector>(0);      // challenge
-            io.unused<std::int64_t>(1);    // session lifetime
+            io(error, message, challenge);
+            io.unused<std::int64_t>(1);  // session lifetime
         }
     };
     ByteVector credentials = {};

@@ -171,7 +171,7 @@ std::vector<Row> load_rows() {
          "with kafka, how long its empty group waits for further members", 0, 60'000,
          one_of({0, 3000})},
         {LOAD, "kafka_model", "", "a model predicts a new cluster's Kafka responses, mostly about",
-         0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 0, 1, 0, 3, 0, 0})},
+         0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 6, 1, 0, 3, 5, 0})},
         {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
          one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
                  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},

@@ -32,8 +32,8 @@ inline constexpr std::array ACCEPTANCE_NAMES = {
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};
 
-inline constexpr std::array KAFKA_MODEL_NAMES = {"groups", "topics", "records", "expiry",
-                                                 "consumers"};
+inline constexpr std::array KAFKA_MODEL_NAMES = {"groups", "topics",    "records",
+                                                 "expiry", "consumers", "rights"};
 
 inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "fail-a-log-while-it-reopens",

@@ -1,6 +1,7 @@
 #include "sim/kafka/cluster_model.h"
 
 #include <algorithm>
+#include <array>
 
 namespace mortar::sim::kafka_wire {
 
@@ -15,6 +16,13 @@ bool any_matches(const Permissions::Patterns& patterns, const std::string& name)
 
 bool reserves(const Permissions& rights, const std::string& group) {
     return any_matches(rights.groups, group) && !any_matches(rights.groups, "");
+}
+
+std::int8_t acl_operation(Need need) {
+    constexpr std::array BY_NEED = {
+        acl::DESCRIBE, acl::DESCRIBE_CONFIGS, acl::WRITE,  acl::READ,  acl::READ,
+        acl::ALL,      acl::CREATE,           acl::DELETE, acl::ALTER, acl::ALTER_CONFIGS};
+    return BY_NEED.at(static_cast<std::size_t>(need));
 }
 
 }  // namespace
@@ -47,14 +55,17 @@ Names ModelGroup::subscriptions() const {
 }
 
 bool ClusterModel::may(std::size_t token, Need need, const std::string& topic) const {
+    if (users.contains(token))
+        return acls.allows(users.at(token), acl_operation(need), acl::TOPIC, topic) ||
+               (need == Need::CREATE && may_on_cluster(token, acl::CREATE));
     const Permissions& rights = (tokens.contains(token) ? tokens : revoked_tokens).at(token);
     const bool publishes = any_matches(rights.publish, topic);
     const bool consumes = any_matches(rights.consume, topic);
     const bool administers = any_matches(rights.administer, topic);
     if (need == Need::PUBLISH) return publishes;
     if (need == Need::CONSUME) return consumes;
-    if (need == Need::ADMINISTER) return administers;
-    return consumes || administers || (need == Need::SEE && (publishes || rights.monitor));
+    if (need >= Need::ADMINISTER) return administers;
+    return consumes || administers || (need != Need::MOVE && (publishes || rights.monitor));
 }
 
 bool ClusterModel::may_all(std::size_t token, Need need, const Names& names) const {
@@ -63,6 +74,8 @@ bool ClusterModel::may_all(std::size_t token, Need need, const Names& names) con
 }
 
 bool ClusterModel::may_name_group(std::size_t token, Need need, const std::string& group) const {
+    if (users.contains(token))
+        return acls.allows(users.at(token), acl_operation(need), acl::GROUP, group);
     const Permissions& rights = tokens.at(token);
     if (need == Need::SEE && rights.monitor) return true;
     if (rights.consume.empty() && rights.administer.empty()) return false;
@@ -73,7 +86,7 @@ bool ClusterModel::may_use_group(std::size_t token, Need need, const std::string
     if (need == Need::SEE && tokens.at(token).monitor) return true;
     if (!may_name_group(token, need, group)) return false;
     const Names names = topics_of(group);
-    if (names.empty()) return true;
+    if (names.empty() || users.contains(token)) return true;
     const bool has_one = std::ranges::any_of(
         names, [&](const std::string& topic) { return may(token, Need::MOVE, topic); });
     return (has_one || reserves(tokens.at(token), group)) &&
@@ -82,6 +95,7 @@ bool ClusterModel::may_use_group(std::size_t token, Need need, const std::string
 
 bool ClusterModel::may_start_group(std::size_t token, const std::string& group,
                                    const Names& names) const {
+    if (users.contains(token)) return true;
     if (token == 0 || !topics_of(group).empty() || reserves(tokens.at(token), group)) return true;
     std::vector<std::size_t> owners;
     for (const auto& [owner, rights] : tokens) {
@@ -94,6 +108,7 @@ bool ClusterModel::may_start_group(std::size_t token, const std::string& group,
 
 bool ClusterModel::may_add_topics(std::size_t token, const std::string& group,
                                   const Names& names) const {
+    if (users.contains(token)) return true;
     const Names present = topics_of(group);
     return std::ranges::includes(present, names) || reserves(tokens.at(token), group) ||
            may_all(token, Need::MOVE, present);
@@ -104,6 +119,7 @@ bool ClusterModel::may_join(std::size_t token, const std::string& group,
     if (!may_all(token, Need::CONSUME, subscription) ||
         !may_start_group(token, group, subscription))
         return false;
+    if (users.contains(token)) return true;
     if (may_all(token, Need::CONSUME, topics_of(group))) return true;
     return !subscription.empty() && may_add_topics(token, group, subscription) &&
            may_all(token, Need::CONSUME, groups.at(group).subscriptions());
@@ -111,7 +127,16 @@ bool ClusterModel::may_join(std::size_t token, const std::string& group,
 
 // Only "*" matches the empty name.
 bool ClusterModel::is_administrator(std::size_t token) const {
+    if (users.contains(token)) return may_on_cluster(token, acl::ALTER);
     return may(token, Need::ADMINISTER, "") && may_name_group(token, Need::MOVE, "");
+}
+
+bool ClusterModel::may_on_cluster(std::size_t token, std::int8_t operation) const {
+    if (users.contains(token))
+        return acls.allows(users.at(token), operation, acl::CLUSTER, acl::CLUSTER_NAME);
+    if (operation == acl::IDEMPOTENT_WRITE) return !tokens.at(token).publish.empty();
+    return is_administrator(token) || operation == acl::DESCRIBE_CONFIGS ||
+           (operation == acl::DESCRIBE && tokens.at(token).monitor);
 }
 
 Names ClusterModel::topics_of(const std::string& group) const {

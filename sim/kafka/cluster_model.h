@@ -4,6 +4,7 @@
 
 #include "core/base/permissions.h"
 #include "sim/base/kafka_batch.h"
+#include "sim/kafka/acl_model.h"
 #include "sim/kafka/modern_group.h"
 
 namespace mortar::sim::kafka_wire {
@@ -36,13 +37,24 @@ struct ModelGroup {
     void settle_protocol(MonoTime now);
 };
 
-// What a request needs for a topic. MOVE is either CONSUME or ADMINISTER.
-enum class Need : std::uint8_t { SEE, PUBLISH, CONSUME, ADMINISTER, MOVE };
+// What a request needs. For a token, MOVE is either CONSUME or ADMINISTER, and the last four are ADMINISTER.
+enum class Need : std::uint8_t {
+    SEE,
+    SEE_SETTINGS,
+    PUBLISH,
+    CONSUME,
+    MOVE,
+    ADMINISTER,
+    CREATE,
+    DELETE,
+    GROW,
+    CONFIGURE
+};
 
 struct ClusterModel {
     bool may(std::size_t token, Need need, const std::string& topic) const;
     bool may_all(std::size_t token, Need need, const Names& names) const;
-    // These two take SEE or MOVE. The first does not look at the group's topics, which only the leader knows.
+    // These two take SEE, MOVE or DELETE. The first does not look at the group's topics, which only the leader knows.
     bool may_name_group(std::size_t token, Need need, const std::string& group) const;
     bool may_use_group(std::size_t token, Need need, const std::string& group) const;
     // False if the request would give a group its first topics under a name that another token has reserved.
@@ -50,8 +62,10 @@ struct ClusterModel {
     bool may_add_topics(std::size_t token, const std::string& group, const Names& names) const;
     bool may_join(std::size_t token, const std::string& group, const Names& subscription) const;
     bool is_administrator(std::size_t token) const;
-    bool may_monitor(std::size_t token) const {
-        return tokens.at(token).monitor || is_administrator(token);
+    bool may_monitor(std::size_t token) const { return may_on_cluster(token, acl::DESCRIBE); }
+    bool may_on_cluster(std::size_t token, std::int8_t operation) const;
+    std::int16_t cluster_error(std::size_t token, std::int8_t operation) const {
+        return may_on_cluster(token, operation) ? NO_ERROR : CLUSTER_AUTHORIZATION_FAILED;
     }
     Names topics_of(const std::string& group) const;
 
@@ -76,6 +90,10 @@ struct ClusterModel {
     GroupRules rules;
     std::map<std::size_t, Permissions> tokens = {{0, {{"*"}, {"*"}, {"*"}}}};  // by Route::token
     std::map<std::size_t, Permissions> revoked_tokens;  // their members stay until they expire
+    // The numbers that log in with SCRAM. They are in `tokens` too, without patterns.
+    std::map<std::size_t, std::string> users;
+    std::map<ScramName, ScramSecret> credentials;
+    AclModel acls;
     std::map<std::string, ModelTopic> topics;
     std::map<std::string, ModelGroup> groups;
     GroupOutbox outbox;

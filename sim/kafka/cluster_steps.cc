@@ -48,7 +48,12 @@ constexpr std::array SENT_APIS = {SaslHandshake::API,
                                   DescribeProducers::API,
                                   ElectLeaders::API,
                                   ListPartitionReassignments::API,
-                                  DescribeClientQuotas::API};
+                                  DescribeClientQuotas::API,
+                                  DescribeAcls::API,
+                                  CreateAcls::API,
+                                  DeleteAcls::API,
+                                  DescribeUserScramCredentials::API,
+                                  AlterUserScramCredentials::API};
 
 std::int16_t monitor_error(const Trial& trial, Route route) {
     return trial.model.may_monitor(route.token) ? NO_ERROR : CLUSTER_AUTHORIZATION_FAILED;
@@ -59,11 +64,12 @@ void describe_cluster(Trial& trial) {
     DescribeCluster::Response predicted{NO_ERROR, trial.endpoint(trial.leader).node_id};
     for (std::size_t broker = 0; broker < trial.cluster.brokers().size(); ++broker)
         predicted.brokers.push_back({trial.endpoint(broker)});
-    if (trial.model.may_monitor(route.token)) predicted.operations |= MAY_DESCRIBE;
-    if (trial.model.is_administrator(route.token)) predicted.operations |= MAY_ALTER;
-    auto seen = trial.talk.call(route, DescribeCluster());
-    seen.operations &= MAY_DESCRIBE | MAY_ALTER;
-    trial.talk.compare(predicted, seen);
+    for (const std::int8_t operation : operations_on(acl::CLUSTER))
+        predicted.operations |=
+            trial.model.may_on_cluster(route.token, operation) ? 1 << operation : 0;
+    if (trial.model.users.contains(route.token) && !trial.model.may_monitor(route.token))
+        predicted.operations = 0;
+    trial.talk.check(route, DescribeCluster(), predicted);
 }
 
 void describe_quorum(Trial& trial) {
@@ -155,8 +161,9 @@ void elect_leaders(Trial& trial) {
 void ask_for_empty_lists(Trial& trial) {
     const Route route = trial.draw_route_to_any(ListPartitionReassignments::API);
     trial.talk.check(route, ListPartitionReassignments(), {monitor_error(trial, route)});
-    trial.talk.check(trial.draw_route_to_any(DescribeClientQuotas::API), DescribeClientQuotas(),
-                     {});
+    const Route other = trial.draw_route_to_any(DescribeClientQuotas::API);
+    trial.talk.check(other, DescribeClientQuotas(),
+                     {trial.model.cluster_error(other.token, acl::DESCRIBE_CONFIGS)});
 }
 
 Permissions draw_permissions(Trial& trial) {
@@ -211,6 +218,11 @@ void step_init_producer(Trial& trial) {
     if (trial.rng.one_in(4))
         return trial.talk.check(route, InitProducerId{"transaction"},
                                 {TRANSACTIONAL_ID_AUTHORIZATION_FAILED});
+    if (const ClusterModel& model = trial.model;
+        model.users.contains(route.token) &&
+        !model.may_on_cluster(route.token, acl::IDEMPOTENT_WRITE) &&
+        !model.acls.allows_some_write(model.users.at(route.token)))
+        return trial.talk.check(route, InitProducerId(), {CLUSTER_AUTHORIZATION_FAILED});
     const auto given = trial.talk.call(route, InitProducerId());
     trial.talk.expect(given.error == NO_ERROR && given.producer_id >= 0 &&
                           trial.producer_ids.insert(given.producer_id).second,

@@ -5,8 +5,8 @@
 
 namespace mortar::sim::kafka_wire {
 
-Conversation::Conversation(DrillCluster& cluster)
-    : cluster_(cluster), node_(cluster.world().add_node("kafka")) {}
+Conversation::Conversation(DrillCluster& cluster, const std::string& host)
+    : cluster_(cluster), node_(cluster.world().add_node(host)) {}
 
 // The fibers use the members.
 Conversation::~Conversation() {
@@ -16,6 +16,13 @@ Conversation::~Conversation() {
 void Conversation::add_token(std::string secret, const std::string& rights) {
     token_legend_ += fmt::format("\n      token{}:  {}", secrets_.size(), rights);
     secrets_.push_back(std::move(secret));
+}
+
+void Conversation::set_login(std::size_t token, ScramLogin login) {
+    note(fmt::format("token{} logs in as User:{} by mechanism {}", token, login.secret.name.user,
+                     login.secret.name.mechanism));
+    logins_[token] = std::move(login);
+    std::erase_if(idle_, [token](const auto& each) { return std::get<0>(each.first) == token; });
 }
 
 ExchangePtr Conversation::start(const Api& api, Route route, ByteVector body,
@@ -34,14 +41,20 @@ ExchangePtr Conversation::start(const Api& api, Route route, ByteVector body,
     return exchange;
 }
 
+Result<void> Conversation::log_in(Fiber& fiber, KafkaConnection& connection, Route route) {
+    const std::string address = kafka_address(route.broker, cluster_.brokers().size());
+    if (!logins_.contains(route.token))
+        return connection.open(fiber, address, secrets_.at(route.token));
+    MORTAR_TRY(connection.connect(fiber, address));
+    return scram_.log_in(fiber, node_.clock(), connection, logins_.at(route.token));
+}
+
 Result<ByteVector> Conversation::transfer(Fiber& fiber, const Exchange& exchange, ByteSpan body) {
     const auto [token, broker, version, has_session] = exchange.route;
     auto idle = idle_.extract({token, broker, has_session});
     auto connection =
         idle ? std::move(idle.mapped()) : std::make_unique<KafkaConnection>(node_, cluster_.rng());
-    if (!connection->is_open())
-        MORTAR_TRY(connection->open(fiber, kafka_address(broker, cluster_.brokers().size()),
-                                    secrets_.at(token)));
+    if (!connection->is_open()) MORTAR_TRY(log_in(fiber, *connection, exchange.route));
     MORTAR_TRY(
         connection->write(fiber, exchange.api.key, static_cast<std::int16_t>(version), body));
     const std::uint64_t closed_before = close_count_;

@@ -5,7 +5,7 @@
 #include <deque>
 
 #include "sim/drill/drill_cluster.h"
-#include "sim/workload/kafka_connection.h"
+#include "sim/kafka/scram_client.h"
 
 namespace mortar::sim::kafka_wire {
 
@@ -34,12 +34,16 @@ class Conversation {
     // For a response that waits for nothing but commits.
     static constexpr Duration PATIENCE = seconds(2);
 
-    explicit Conversation(DrillCluster& cluster);
+    // host: its address, as the brokers see it.
+    Conversation(DrillCluster& cluster, const std::string& host);
     ~Conversation();
     Conversation(const Conversation&) = delete;
     Conversation& operator=(const Conversation&) = delete;
 
     void add_token(std::string secret, const std::string& rights);
+    // From now on, routes with this number log in as a user, on new connections.
+    void set_login(std::size_t token, ScramLogin login);
+    const std::string& last_challenge() const { return scram_.last_challenge(); }
     const std::string& secret(std::size_t token) const { return secrets_.at(token); }
     TopicIds& topic_ids() { return topic_ids_; }
     // One on which a request waits is closed after its response.
@@ -89,6 +93,7 @@ class Conversation {
 
   private:
     ExchangePtr start(const Api& api, Route route, ByteVector body, const std::string& text);
+    Result<void> log_in(Fiber& fiber, KafkaConnection& connection, Route route);
     Result<ByteVector> transfer(Fiber& fiber, const Exchange& exchange, ByteSpan body);
     bool await_body(const Exchange& exchange, Duration within);
     void compare_text(const std::string& predicted, const std::string& seen);
@@ -96,6 +101,8 @@ class Conversation {
     DrillCluster& cluster_;
     SimNode& node_;
     std::vector<std::string> secrets_{CLIENT_TOKEN};
+    std::map<std::size_t, ScramLogin> logins_;
+    ScramClient scram_;
     std::string token_legend_;
     TopicIds topic_ids_;
     // By the route without its version.

@@ -7,6 +7,8 @@ namespace mortar::sim::kafka_wire {
 
 std::int32_t group_operations(const ClusterModel& model, std::size_t token,
                               const std::string& name) {
+    if (model.users.contains(token))
+        return model.acls.operations(model.users.at(token), acl::GROUP, name);
     std::int32_t operations = MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
     if (!model.may_use_group(token, Need::MOVE, name)) return operations;
     if (model.may_all(token, Need::ADMINISTER, model.topics_of(name)))
@@ -47,12 +49,13 @@ bool passes_filter(const std::vector<std::string>& filter, const std::string& va
 }
 
 std::int16_t predict_group_deletion(Trial& trial, Route route, const std::string& name) {
-    if (const std::int16_t error = trial.group_error(route, Need::MOVE, name); error != NO_ERROR)
+    if (const std::int16_t error = trial.group_error(route, Need::DELETE, name); error != NO_ERROR)
         return error;
     const ModelGroup* group = trial.model.find_group(name);
     if (group == nullptr) return GROUP_ID_NOT_FOUND;
     for (const auto& [where, offset] : group->offsets) {
-        if (!trial.model.may(route.token, Need::ADMINISTER, where.first))
+        if (!trial.model.users.contains(route.token) &&
+            !trial.model.may(route.token, Need::ADMINISTER, where.first))
             return GROUP_AUTHORIZATION_FAILED;
     }
     if (!group->is_empty()) return NON_EMPTY_GROUP;
@@ -102,12 +105,13 @@ void step_list_groups(Trial& trial) {
     while (trial.rng.one_in(3))
         request.types.emplace_back(trial.one_of({"Classic", "consumer"}));
     request = as_sent(request, route);
+    const bool lists_all = route.broker == trial.leader && trial.model.may_monitor(route.token);
     ListGroups::Response predicted;
     for (const auto& [name, group] : trial.model.groups) {
         const DescribeGroups::Group described = group.classic.describe(name);
         ListGroups::Group listed{name, described.protocol_type, described.state};
         if (group.modern) listed = {name, "consumer", group.modern->state(), "consumer"};
-        if (trial.group_error(route, Need::SEE, name) == NO_ERROR &&
+        if ((lists_all || trial.group_error(route, Need::SEE, name) == NO_ERROR) &&
             passes_filter(request.states, listed.state) &&
             passes_filter(request.types, listed.type))
             predicted.groups.push_back(listed);

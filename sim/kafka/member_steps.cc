@@ -109,7 +109,8 @@ void join_group(Trial& trial, Route route, JoinGroup request) {
     if (group.current().protocol_type == "consumer")
         group.expel_if(
             [&](const ClassicGroup::Member& member) {
-                return !model.may_all(member.token, Need::CONSUME, topics_in(request));
+                return !model.users.contains(member.token) &&
+                       !model.may_all(member.token, Need::CONSUME, topics_in(request));
             },
             arrival.at);
     const bool was_stable = group.phase() == ClassicGroup::Phase::STABLE;

@@ -9,7 +9,7 @@ namespace kafka_wire {
 namespace {
 
 // In the order of KAFKA_MODEL_NAMES.
-enum class Focus : std::uint8_t { GROUPS, TOPICS, RECORDS, EXPIRY, CONSUMERS };
+enum class Focus : std::uint8_t { GROUPS, TOPICS, RECORDS, EXPIRY, CONSUMERS, RIGHTS };
 
 using Step = void (*)(Trial&);
 struct WeightedStep {
@@ -90,7 +90,7 @@ void configure_brokers(Trial& trial, Focus focus) {
     trial.model.rules = {milliseconds(trial.one_of({0, 300})),
                          trial.one_of<std::size_t>({3, 4, 6})};
     trial.creates_by_use = !trial.rng.one_in(3);
-    trial.has_modern_groups = focus == Focus::CONSUMERS;
+    trial.has_modern_groups = focus == Focus::CONSUMERS || focus == Focus::RIGHTS;
     if (trial.has_modern_groups) {
         trial.model.rules.session_timeout = milliseconds(trial.number(2'000, 6'000));
         trial.model.rules.heartbeat_interval = milliseconds(trial.number(500, 2'000));
@@ -157,6 +157,7 @@ void run_trial(Trial& trial, Focus focus) {
     commit_offsets(trial, trial.direct(OffsetCommit::API), {{"h"}, {{"b", {{0, 0}}}}});
     if (focus == Focus::EXPIRY) return let_groups_expire(trial);
     add_tokens(trial);
+    if (focus == Focus::RIGHTS) return run_rights_trial(trial);
     for (int round = 0; round < ROUND_COUNT && trial.goes_on(); ++round) {
         if (round > 0) step_change_leader(trial);
         run_round(trial, focus);
@@ -180,7 +181,8 @@ Result<std::uint64_t> run_kafka_model_test(std::uint64_t number, const DrillScen
     pins["nodes"] = focus != kafka_wire::Focus::EXPIRY && scene.cluster.rng().one_in(3) ? 3 : 1;
     const Params params(0, pins);
     return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr}, [focus](Site& site) {
-        const auto trial = std::make_unique<kafka_wire::Trial>(site.cluster());
+        const auto trial = std::make_unique<kafka_wire::Trial>(
+            site.cluster(), focus == kafka_wire::Focus::RIGHTS ? kafka_wire::USER_HOST : "kafka");
         kafka_wire::run_trial(*trial, focus);
         return trial->talk.verdict();
     });

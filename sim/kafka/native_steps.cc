@@ -54,7 +54,7 @@ void expect_modern_report(Trial& trial, const ConsumerGroupDescribe::Group& grou
         {R"("rebalancing")", is_rebalancing ? 1 : 0}};
     for (std::size_t index = 0; index < group.members.size(); ++index) {
         for (const auto& topic : group.members[index].owned)
-            expected[fmt::format(R"("member":{})", index + 1)] += topic.partitions.size();
+            expected[fmt::format(R"("member":{}}})", index + 1)] += topic.partitions.size();
     }
     for (const auto& [text, count] : expected)
         trial.talk.expect(count_of(text) == count,

@@ -174,7 +174,7 @@ void step_delete_offsets(Trial& trial) {
     const std::vector<TopicPartition> partitions = trial.draw_partitions();
     const OffsetDelete request{trial.any_of(TRIAL_GROUPS), by_topic(partitions)};
     ModelGroup* group = trial.model.find_group(request.group);
-    OffsetDelete::Response predicted{trial.group_error(route, Need::MOVE, request.group)};
+    OffsetDelete::Response predicted{trial.group_error(route, Need::DELETE, request.group)};
     if (predicted.error == NO_ERROR) predicted.error = offset_deletion_error(group);
     if (predicted.error != NO_ERROR) return trial.talk.check(route, request, predicted);
     std::size_t deleted_count = 0;

@@ -234,7 +234,7 @@ void step_delete_records(Trial& trial) {
     bool has_moved = false;
     for (const TopicPartition& partition : trial.draw_partitions()) {
         DeleteRecords::Start start{partition.second, leader_error(trial, DeleteRecords::API, route,
-                                                                  Need::ADMINISTER, partition)};
+                                                                  Need::DELETE, partition)};
         std::int64_t offset = -1;  // the end
         if (start.error == NO_ERROR) {
             ModelPartition& log = trial.model.partition(partition);

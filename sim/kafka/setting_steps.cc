@@ -44,7 +44,8 @@ void describe_configs(Trial& trial, Route route, const DescribeConfigs& request)
     const std::int8_t own_source = route.version == 0 ? std::int8_t{0} : SET_FOR_TOPIC;
     DescribeConfigs::Response predicted;
     for (const DescribeConfigs::Resource& resource : request.resources) {
-        const std::int16_t error = trial.model.topic_error(route.token, Need::SEE, resource.name);
+        const std::int16_t error =
+            trial.model.topic_error(route.token, Need::SEE_SETTINGS, resource.name);
         predicted.resources.push_back({{resource.name, error}});
         if (error != NO_ERROR) continue;
         for (const auto& [name, value] : trial.model.topics[resource.name].settings) {
@@ -77,7 +78,7 @@ void expect_policy(Trial& trial, const std::string& name, const ModelTopic& topi
 // changes: one without a value is a deletion.
 std::int16_t predict_alteration(Trial& trial, Route route, const std::string& name,
                                 const std::vector<Setting>& changes) {
-    const std::int16_t error = trial.model.topic_error(route.token, Need::ADMINISTER, name);
+    const std::int16_t error = trial.model.topic_error(route.token, Need::CONFIGURE, name);
     return error == NO_ERROR && !are_valid(changes) ? INVALID_CONFIG : error;
 }
 

@@ -105,6 +105,26 @@ void step_replace_token(Trial& trial);
 void add_tokens(Trial& trial);
 void check_api_versions(Trial& trial);
 
+// acl_steps.cc
+void step_create_acls(Trial& trial);
+void step_delete_acls(Trial& trial);
+void step_describe_acls(Trial& trial);
+void step_replace_acls(Trial& trial);
+void step_describe_broker(Trial& trial);
+void step_deny_a_waiting_fetch(Trial& trial);
+void read_back_acls(Trial& trial);
+
+// user_steps.cc
+void step_alter_users(Trial& trial);
+void step_describe_users(Trial& trial);
+void step_log_in(Trial& trial);
+void step_revoke_password(Trial& trial);
+void add_users(Trial& trial);
+void read_back_users(Trial& trial);
+
+// rights_trial.cc
+void run_rights_trial(Trial& trial);
+
 // native_steps.cc
 void step_purge(Trial& trial);
 void step_operate_on_group(Trial& trial);

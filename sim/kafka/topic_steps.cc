@@ -39,6 +39,8 @@ void remove_topic(Trial& trial, const std::string& name) {
 
 std::int32_t topic_operations(const ClusterModel& model, std::size_t token,
                               const std::string& name) {
+    if (model.users.contains(token))
+        return model.acls.operations(model.users.at(token), acl::TOPIC, name);
     std::int32_t operations = MAY_DESCRIBE | MAY_DESCRIBE_CONFIGS;
     if (model.may(token, Need::CONSUME, name)) operations |= MAY_READ;
     if (model.may(token, Need::PUBLISH, name)) operations |= MAY_WRITE;
@@ -74,8 +76,8 @@ void check_metadata(Trial& trial, Route route, const Metadata& request) {
     Metadata::Response predicted{.controller = trial.endpoint(trial.leader).node_id};
     for (const Metadata::Asked& asked : request.topics.value_or(std::vector<Metadata::Asked>())) {
         if (request.may_create && trial.creates_by_use && !asked.name.empty() &&
-            model.topic_error(route.token, Need::ADMINISTER, asked.name) ==
-                UNKNOWN_TOPIC_OR_PARTITION)
+            model.may(route.token, Need::SEE, asked.name) &&
+            model.topic_error(route.token, Need::CREATE, asked.name) == UNKNOWN_TOPIC_OR_PARTITION)
             add_topic(trial, asked.name, DEFAULT_PARTITION_COUNT);
         predicted.topics.push_back(predict_topic(trial, route, request, asked));
     }
@@ -133,7 +135,7 @@ CreateTopics::Created predict_creation(Trial& trial, Route route, const CreateTo
     if (std::ranges::count(request.topics, topic.name, &CreateTopics::Topic::name) > 1)
         return {topic.name, INVALID_REQUEST};
     if (topic.name.find('$') != std::string::npos) return {topic.name, INVALID_TOPIC_EXCEPTION};
-    if (!trial.model.may(route.token, Need::ADMINISTER, topic.name))
+    if (!trial.model.may(route.token, Need::CREATE, topic.name))
         return {topic.name, TOPIC_AUTHORIZATION_FAILED};
     if (trial.model.topics.contains(topic.name)) return {topic.name, TOPIC_ALREADY_EXISTS};
     CreateTopics::Created created{topic.name, shape_error(trial, topic)};
@@ -143,9 +145,12 @@ CreateTopics::Created predict_creation(Trial& trial, Route route, const CreateTo
     if (!topic.placements.empty()) created.partition_count = 1;
     for (const auto& [name, value] : as_map(topic.settings))
         created.settings.push_back({{name, value}, SET_FOR_TOPIC});
-    if (request.only_validates) return created;
-    add_topic(trial, topic.name, created.partition_count, topic.settings);
-    created.id = trial.talk.topic_ids().id_of(topic.name);
+    if (!request.only_validates) {
+        add_topic(trial, topic.name, created.partition_count, topic.settings);
+        created.id = trial.talk.topic_ids().id_of(topic.name);
+    }
+    if (!trial.model.may(route.token, Need::SEE_SETTINGS, topic.name))
+        return {topic.name, NO_ERROR, created.id};
     return created;
 }
 
@@ -167,8 +172,7 @@ void create_topics(Trial& trial, Route route, const CreateTopics& request) {
 
 std::int16_t predict_growth(Trial& trial, Route route, const CreatePartitions::Topic& topic,
                             bool only_validates) {
-    if (const std::int16_t error =
-            trial.model.topic_error(route.token, Need::ADMINISTER, topic.name);
+    if (const std::int16_t error = trial.model.topic_error(route.token, Need::GROW, topic.name);
         error != NO_ERROR)
         return error;
     std::vector<ModelPartition>& partitions = trial.model.topics[topic.name].partitions;
@@ -266,8 +270,8 @@ void step_delete_topics(Trial& trial) {
         request.topics.push_back(is_by_id
                                      ? DeleteTopics::Topic{"", trial.talk.topic_ids().id_of(name)}
                                      : DeleteTopics::Topic{name});
-        const std::int16_t error =
-            trial.model.topic_error(route.token, Need::ADMINISTER, name, is_by_id);
+        const Need need = trial.model.may(route.token, Need::SEE, name) ? Need::DELETE : Need::SEE;
+        const std::int16_t error = trial.model.topic_error(route.token, need, name, is_by_id);
         predicted.topics.push_back({is_by_id && error != NO_ERROR ? "" : name, error});
     }
     trial.talk.check(route, request, predicted);

@@ -82,6 +82,7 @@ Route Trial::draw_route(const Api& api, int version_min) {
 Route Trial::draw_route_to_any(const Api& api, int version_min) {
     Route route = direct(api);
     if (rng.one_in(2)) route.token = any_of(model.tokens).first;
+    if (!model.users.empty() && !rng.one_in(4)) route.token = any_of(model.users).first;
     if (is_settled()) route.broker = rng.below(cluster.brokers().size());
     if (!rng.one_in(4))
         route.version = number(std::max<int>(version_min, api.version_min), api.version_max);

@@ -21,8 +21,8 @@ inline constexpr std::array TRIAL_GROUPS = {"g1", "g2", "h"};
 inline constexpr const char* GONE_TOPIC = "gone";
 
 struct Trial {
-    explicit Trial(DrillCluster& drill_cluster)
-        : cluster(drill_cluster), rng(cluster.rng()), talk(cluster) {}
+    Trial(DrillCluster& drill_cluster, const std::string& host)
+        : cluster(drill_cluster), rng(cluster.rng()), talk(cluster, host) {}
 
     MonoTime now() const { return cluster.world().now(); }
     bool goes_on() const { return talk.verdict().ok(); }

@@ -6,12 +6,17 @@
 
 namespace mortar::sim {
 
-Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address,
-                                   const std::string& token) {
+Result<void> KafkaConnection::connect(Fiber& fiber, const std::string& address) {
     constexpr Duration CONNECT_TIMEOUT = seconds(1);
     close();
     received_bytes_ = 0;
     conn_ = MORTAR_TRY(node_.net().connect(fiber, address, node_.clock().now() + CONNECT_TIMEOUT));
+    return {};
+}
+
+Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address,
+                                   const std::string& token) {
+    MORTAR_TRY(connect(fiber, address));
     const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshake{}));
     if (handshake.error != kafka_wire::NO_ERROR)
         return make_error(ErrorCode::AUTH_FAILED, "SASL PLAIN is not offered");

@@ -24,6 +24,8 @@ class KafkaConnection {
     // AUTH_FAILED if the broker refuses the token.
     Result<void> open(Fiber& fiber, const std::string& address,
                       const std::string& token = CLIENT_TOKEN);
+    // For a caller that logs in by itself.
+    Result<void> connect(Fiber& fiber, const std::string& address);
     bool is_open() const { return conn_ != nullptr; }
     void close() { conn_.reset(); }
     // A static member needs the versions that have an instance id.

@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 """The CLI of release 0.3.0 backs up a cluster in storage format 4. usage: released_backup_test.py BIN RELEASED_BIN"""
 
+import contextlib
 import shutil
 import sys
 from pathlib import Path
 
 TESTS = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(TESTS / "process/kafka"))
+sys.path[:0] = [str(TESTS / "process/kafka"), str(TESTS / "process/kafka/differential")]
+from connection import Connection
 from kafka_case import BIN, KafkaCase, main
+from security_scenarios import acl, credential, log_in
 
 RELEASED = Path(sys.argv.pop(1)).resolve()
 
@@ -39,6 +42,21 @@ class ReleasedBackup(KafkaCase):
             self.assertEqual(self.read_in_group("billing", "orders"), "second\n")
             self.assertIn("3153600000000", self.cluster.cli("topics", "list", "--wide", "--json"))
         self.assertIn("segment.ms", self.cluster.cli("topics", "describe", "configured", "--json"))
+
+    def connect(self):
+        return self.enterContext(contextlib.closing(Connection(int(self.node.kafka.split(":")[1]), set())))
+
+    def test_users_and_acls_of_a_cluster_without_topics(self):
+        [self.node], self.archive = self.start().nodes, self.root / "backup.mmb"
+        self.connect().call("AlterUserScramCredentials", upsertions=[credential("shop")])
+        self.connect().call("CreateAcls", acls=[acl("shop", "orders")])
+        self.cluster.programs = RELEASED
+        self.cluster.cli("backup", self.archive)
+        for programs in (RELEASED, BIN):
+            self.restore_with(programs)
+            self.assertEqual(self.cluster.cli("topics", "list"), "")
+        self.assertEqual(log_in(self.connect(), credential("shop")), "accepted")
+        self.assertEqual([each["name"] for each in self.connect().call("DescribeAcls")["resources"]], ["orders"])
 
     def test_long_topic_ids(self):
         self.start_frozen("format-3/long-ids.tar.xz")

@@ -64,6 +64,14 @@ ACCEPTED = {
     "SASL names": [
         *error("SASL_AUTHENTICATION_FAILED", OK, "sasl", "other user, 2 *", "empty user, 2 *", "acting as another, 2 *"),
         *response(CLOSED, PRESENT, "sasl", "other user, 3 *", "empty user, 3 *", "acting as another, 3 *")],
+    "SCRAM": [
+        *response("no challenge: SASL_AUTHENTICATION_FAILED", "SASL_AUTHENTICATION_FAILED", "sasl_scram", "unknown *"),
+        *response("SASL_AUTHENTICATION_FAILED", "accepted", "sasl_scram", "repeated client nonce"),
+        *response(CLOSED, PRESENT, "sasl_scram", "after repeated client nonce")],
+    "ACLs": [
+        *error(OK, "INVALID_REQUEST", "sasl_acls", "unenforceable *"),
+        *response("", "TOPIC_AUTHORIZATION_FAILED", "sasl_rights", "All cluster, DeleteTopics", "Delete cluster, DeleteTopics",
+                  "All cluster, OffsetForLeaderEpoch")],
     "SASL order": [
         *response(PRESENT, CLOSED, "sasl", "handshake only, 2 Metadata", "handshake without need, 2 Metadata"),
         *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),

@@ -91,7 +91,7 @@ def sasl(s):
     converse("handshake only", handshake)
     converse("no handshake", authenticate(plain()))
     converse("two handshakes", handshake, handshake)
-    converse("other mechanism", ("SaslHandshake", 1, {"mechanism": "SCRAM-SHA-256"}))
+    converse("other mechanism", ("SaslHandshake", 1, {"mechanism": "GSSAPI"}))
     converse("authenticated twice", handshake, authenticate(plain()), authenticate(plain()))
     for step, data in (("wrong password", plain(password="wrong")), ("empty password", plain(password="")), ("other user", plain("bob")),
                        ("empty user", plain("")), ("acting as itself", plain(acting_as=USER)), ("acting as another", plain(acting_as="bob")),

@@ -20,6 +20,9 @@ def between(first, last):
     return range(first, last + 1)
 
 
+ACL_RESOURCE = "type:i8=2 name:str pattern:i8=3"
+ACL_ENTRY = "principal:str host:str operation:i8=3 permission:i8=3"
+ACL_FILTER = "type:i8=1 name:str=null pattern:i8=1 principal:str=null host:str=null operation:i8=1 permission:i8=1"
 PARTITION_ERRORS = "topics:[name:str partitions:[index:i32 error:i16]]"
 WANTED_OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[i32]]"
 OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]]"
@@ -133,6 +136,26 @@ APIS = {
         23, between(2, 4),
         "replica:i32@3=-1 topics:[name:str partitions:[index:i32 leader_epoch:i32=-1 wanted:i32]]",
         "throttle:i32 topics:[name:str partitions:[error:i16 index:i32 leader_epoch:i32 end:i64]]", 4),
+    "DescribeAcls": Api(
+        29, between(1, 3),
+        ACL_FILTER,
+        f"throttle:i32 error:i16 message:str resources:[{ACL_RESOURCE} acls:[{ACL_ENTRY}]]", 2),
+    "CreateAcls": Api(
+        30, between(1, 3),
+        f"acls:[{ACL_RESOURCE} {ACL_ENTRY}]",
+        "throttle:i32 results:[error:i16 message:str]", 2),
+    "DeleteAcls": Api(
+        31, between(1, 3),
+        f"filters:[{ACL_FILTER}]",
+        f"throttle:i32 results:[error:i16 message:str acls:[error:i16 message:str {ACL_RESOURCE} {ACL_ENTRY}]]", 2),
+    "DescribeUserScramCredentials": Api(
+        50, between(0, 0),
+        "users:[name:str]=null",
+        "throttle:i32 error:i16 message:str users:[name:str error:i16 message:str credentials:[index:i8 iterations:i32]]", 0),
+    "AlterUserScramCredentials": Api(
+        51, between(0, 0),
+        "deletions:[name:str mechanism:i8=1] upsertions:[name:str mechanism:i8 iterations:i32 salt:bytes salted:bytes]",
+        "throttle:i32 users:[name:str error:i16 message:str]", 0),
     "DescribeConfigs": Api(
         32, between(0, 4),
         "resources:[type:i8=2 name:str keys:[str]=null] synonyms:bool@1 documentation:bool@3",
@@ -204,6 +227,7 @@ ERRORS = {
     21: "INVALID_REQUIRED_ACKS", 22: "ILLEGAL_GENERATION",
     23: "INCONSISTENT_GROUP_PROTOCOL", 24: "INVALID_GROUP_ID", 25: "UNKNOWN_MEMBER_ID", 26: "INVALID_SESSION_TIMEOUT",
     27: "REBALANCE_IN_PROGRESS", 29: "TOPIC_AUTHORIZATION_FAILED", 31: "CLUSTER_AUTHORIZATION_FAILED", 32: "INVALID_TIMESTAMP",
+    30: "GROUP_AUTHORIZATION_FAILED", 91: "RESOURCE_NOT_FOUND", 92: "DUPLICATE_RESOURCE", 93: "UNACCEPTABLE_CREDENTIAL",
     33: "UNSUPPORTED_SASL_MECHANISM", 34: "ILLEGAL_SASL_STATE", 35: "UNSUPPORTED_VERSION", 36: "TOPIC_ALREADY_EXISTS",
     37: "INVALID_PARTITIONS", 38: "INVALID_REPLICATION_FACTOR", 39: "INVALID_REPLICA_ASSIGNMENT", 40: "INVALID_CONFIG",
     42: "INVALID_REQUEST", 43: "UNSUPPORTED_FOR_MESSAGE_FORMAT", 44: "POLICY_VIOLATION", 45: "OUT_OF_ORDER_SEQUENCE_NUMBER",

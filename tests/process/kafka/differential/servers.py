@@ -1,4 +1,4 @@
-"""The two servers under comparison. Each is node 1, and has a port without authentication and one with SASL PLAIN."""
+"""The two servers under comparison. Each is node 1, and has a port without authentication and one with SASL."""
 import base64
 import contextlib
 import hashlib
@@ -38,7 +38,10 @@ def kafka_settings(data, port, sasl_port, controller_port):
         "listeners": f"PLAINTEXT://127.0.0.1:{port},SASL_PLAINTEXT://127.0.0.1:{sasl_port},CONTROLLER://127.0.0.1:{controller_port}",
         "controller.listener.names": "CONTROLLER", "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
-        "sasl.enabled.mechanisms": "PLAIN",
+        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+        **{f"listener.name.sasl_plaintext.scram-sha-{bits}.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;"
+           for bits in (256, 512)},
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": f"User:ANONYMOUS;User:{USER}",
         "listener.name.sasl_plaintext.plain.sasl.jaas.config":
             f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}="{PASSWORD}";',
         "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1,

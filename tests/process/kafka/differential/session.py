@@ -79,6 +79,8 @@ class Session:
         """Replaces what a server is free to choose: messages, ids, its address, the time and the order of arrays."""
         if isinstance(value, dict):
             return {name: self.normalize(each, name) for name, each in value.items() if name != "message"}
+        if field == "mechanisms":
+            return sorted(value)
         if isinstance(value, list | tuple):
             elements = [self.normalize(each) for each in value]
             return by_key(elements) if all(isinstance(each, dict) for each in elements) else elements

@@ -23,6 +23,7 @@ func main() {
 }
 
 func connect(options ...kgo.Opt) *kgo.Client {
+	options = append(options, login()...)
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(os.Args[2], ",")...),
 		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))...)
 	if err != nil {

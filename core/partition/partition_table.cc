@@ -19,6 +19,17 @@ bool is_unserved(const Partition& partition) {
     return partition.is_quarantined() || partition.is_closed();
 }
 
+// A read that finds a log's files changed closes it, so that recovery examines them. The next start does that too.
+Result<void> close_for_shutdown(Fiber& fiber, Partition& partition) {
+    const bool was_closed = partition.is_closed();
+    Result<void> closed = partition.close_log(fiber);
+    const bool needs_recovery = closed.is(ErrorCode::LOG_CLOSED) ||
+                                closed.is(ErrorCode::CHECKSUM_MISMATCH) ||
+                                closed.is(ErrorCode::NOT_FOUND);
+    if (was_closed && needs_recovery) return {};
+    return closed;
+}
+
 }  // namespace
 
 PartitionTable::PartitionTable(Env& env, LogOptions options, PartitionHooks hooks,
@@ -317,7 +328,7 @@ Result<void> PartitionTable::close(Fiber& fiber) {
                 if (partition->end().last > Sequence(0) &&
                     ++written_count > CLOSING_WRITE_BACKS_MAX)
                     partition->log().skip_write_back();
-                Result<void> closed = partition->close_log(fiber);
+                Result<void> closed = close_for_shutdown(fiber, *partition);
                 if (!closed.ok() && first_failure.ok()) first_failure = std::move(closed);
             }
         }

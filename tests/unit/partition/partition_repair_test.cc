@@ -116,6 +116,18 @@ TEST(PartitionRepair, puts_it_back_into_service_with_all_it_had) {
     }));
 }
 
+TEST(PartitionRepair, a_shutdown_succeeds_while_a_readable_log_awaits_reopening) {
+    RepairWorld world;
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        world.meet_damage(fiber);
+        world.disk.flip(FIRST_SEGMENT, SEGMENT_HEAD_BYTES + RECORD_FIXED_BYTES + 2);
+        (void)world.partition().scrub(fiber, Sequence(1), 1000);
+        ASSERT_TRUE(world.partition().is_closed());
+        const Result<void> closed = world.table->close(fiber);
+        EXPECT_TRUE(closed.ok()) << closed.error().to_string();
+    }));
+}
+
 TEST(PartitionRepair, unserved_partitions_are_counted_without_visiting_the_others) {
     RepairWorld world;
     ASSERT_TRUE(world.run([&](Fiber& fiber) {

@@ -4,6 +4,7 @@
 
 #include "core/kafka/group_rights.h"
 #include "core/kafka/handlers.h"
+#include "core/kafka/leader_epochs.h"
 #include "core/kafka/modern_group.h"
 #include "core/kafka/topic_names.h"
 
@@ -134,6 +135,12 @@ class CopiedOffsetMemory {
     std::list<Quota::Claim> claims_;
 };
 
+// An offset that was copied from another cluster can have an epoch that this one has not reached. A Java consumer would take all
+// metadata as stale until then, and read nothing.
+std::int32_t usable_epoch(std::int32_t committed, std::int32_t current) {
+    return current != NO_LEADER_EPOCH && committed > current ? NO_LEADER_EPOCH : committed;
+}
+
 OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group,
                                          CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
@@ -152,6 +159,7 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
     if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     OffsetFetchResponse::Group result{std::string(group.name), code};
     if (code != Code::NONE && call.version >= 8) return result;
+    const std::int32_t leader_epoch = current_epoch(call.node);
     for (auto& [key, topic] : found) {
         result.topics.push_back({key.first, {}, key.second});
         for (auto& [index, committed] : topic.partitions) {
@@ -159,9 +167,10 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
                 result.topics.back().partitions.push_back({index, code});
                 continue;
             }
-            result.topics.back().partitions.push_back({index, topic.code, committed.offset,
-                                                       committed.leader_epoch,
-                                                       std::move(committed.metadata)});
+            result.topics.back().partitions.push_back(
+                {index, topic.code, committed.offset,
+                 usable_epoch(committed.leader_epoch, leader_epoch),
+                 std::move(committed.metadata)});
         }
     }
     return result;

@@ -23,6 +23,11 @@ std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, co
     return route.version >= 9 ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION;
 }
 
+OffsetFetch::Committed as_fetched(const Trial& trial, OffsetFetch::Committed offset) {
+    if (offset.leader_epoch > trial.model.leader_epoch) offset.leader_epoch = -1;
+    return offset;
+}
+
 OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch::Asked& asked) {
     OffsetFetch::Group predicted{asked.group, {}, trial.group_error(route, Need::SEE, asked.group)};
     const ModernGroup* modern = trial.model.find_modern(asked.group);
@@ -34,7 +39,7 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
         if (group == nullptr) return predicted;
         for (const auto& [where, offset] : group->offsets) {
             if (trial.model.may(route.token, Need::SEE, where.first))
-                add_partition(predicted.topics, where.first, offset);
+                add_partition(predicted.topics, where.first, as_fetched(trial, offset));
         }
         return predicted;
     }
@@ -48,7 +53,7 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
             const bool exists =
                 error == NO_ERROR && group != nullptr && group->offsets.contains({name, index});
             add_partition(predicted.topics, name,
-                          exists ? group->offsets.at({name, index})
+                          exists ? as_fetched(trial, group->offsets.at({name, index}))
                                  : OffsetFetch::Committed{.index = index, .error = error});
         }
     }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Leader epochs, topic ids and fetch sessions through elections, restores and deletions. usage: versions_test.py BIN [TEST...]"""
 
+import contextlib
 import shutil
 import signal
 import struct
@@ -175,6 +176,16 @@ class Clients(KafkaCase):
         values = self.produce("new", 150)
         self.signal_consumers(signal.SIGCONT)
         self.await_values(values)
+
+    def test_java_continues_at_an_offset_with_the_epoch_of_another_cluster(self):
+        self.start(kafka_initial_rebalance_delay_ms=0).create_topic("t")
+        self.produce("v", 3)
+        with contextlib.closing(Connection(int(self.cluster.leader().kafka.split(":")[1]), set())) as client:
+            client.socket.settimeout(self.patience_s)
+            copied = one("t", offset=2, leader_epoch=57)
+            self.wait_until(lambda: only_partition(client.call("OffsetCommit", 7, group="g", topics=copied))["error"] == "NONE", "the commit")
+        consumer = self.background("java", *self.driver("java4"), "consume", self.cluster.bootstrap, "t", "g")
+        self.assertEqual(self.wait_until(consumer.lines, "the record"), ["record 0 2 v2"])
 
     def test_clients_follow_a_topic_that_is_created_again(self):
         self.start_consumers("java4", "confluent_kafka")

@@ -77,7 +77,9 @@ ACCEPTED = {
         *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),
         *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
     "Inspection": field("timestamp", EPOCH_MS, -1, "producers", "after *"),
-    "Leader epochs": field("*/leader_epoch", 0, -1, "metadata", "*version 10", "operations"),
+    "Leader epochs": [
+        *field("*/leader_epoch", 0, -1, "metadata", "*version 10", "operations"),
+        *field("*/leader_epoch", range(6, 11), -1, "offset_commits", "*")],
     "Consumer heartbeats": [
         *error("GROUP_ID_NOT_FOUND", "UNKNOWN_MEMBER_ID", "consumer_invalid", "unknown group*"),
         *error("UNRELEASED_INSTANCE_ID", OK, "consumer_static", "a repeats its join")],

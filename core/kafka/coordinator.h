@@ -43,6 +43,8 @@ class Coordinator {
         MonoTime used_at = {};
         std::size_t size_bytes = 0;  // without its stored state
         GroupMemory::Charge charge = {};
+        // Members that got an error in place of their new assignment.
+        std::set<std::string> uninformed = {};
     };
     using Groups = std::map<std::string, Entry, std::less<>>;
 

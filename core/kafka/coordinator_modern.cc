@@ -9,6 +9,16 @@ namespace {
 
 constexpr Duration PATTERN_WAIT_MAX = seconds(2);
 
+// A failed write does not undo the change, so a repeated request changes nothing, and would get no assignment.
+void repeat_lost_assignment(Coordinator::Entry& entry, const std::string& member_id,
+                            const Catalog& catalog, ConsumerGroupHeartbeatResponse& response) {
+    const ModernGroup& group = *entry.group->modern();
+    std::erase_if(entry.uninformed,
+                  [&group](const std::string& each) { return group.find_member(each) == nullptr; });
+    if (entry.uninformed.erase(member_id) > 0 && response.member_epoch > JOIN_EPOCH)
+        response.assignment = {to_topic_list(group.find_member(member_id)->assigned(), catalog)};
+}
+
 }  // namespace
 
 ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
@@ -41,10 +51,14 @@ ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
     if (group == groups_.end()) group = add_group(request.group, {});
     if (converted) replace_protocol(group, std::move(converted));
     recharge(group, token_id);
+    const std::string member_id(request.member.member_id);
+    repeat_lost_assignment(group->second, member_id, metadata_.catalog(), response);
     if (modern->is_unsaved()) after_change(group);
-    if (const Code saved = wait_until_saved(fiber, request.group); saved != Code::NONE)
-        return {{saved}};
-    return response;
+    const Code saved = wait_until_saved(fiber, request.group);
+    if (saved == Code::NONE) return response;
+    group = groups_.find(request.group);
+    if (response.assignment && group != groups_.end()) group->second.uninformed.insert(member_id);
+    return {{saved}};
 }
 
 JoinGroupResponse Coordinator::join_modern(Fiber& fiber, Groups::iterator group,

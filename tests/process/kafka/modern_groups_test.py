@@ -6,7 +6,8 @@ import signal
 from pathlib import Path
 
 from group_case import GroupCase
-from kafka_case import main
+from kafka_case import BIN, main
+from slow_cluster import HANG_MS, SlowCluster
 
 FORMAT_3 = Path(__file__).resolve().parents[2] / "golden/data/format-3/kafka.tar.xz"
 
@@ -99,6 +100,26 @@ class ModernGroups(GroupCase):
         for node in followers:
             node.process.send_signal(signal.SIGCONT)
         self.assertEqual([index for member in "bca" for index in partitions_in(self.enter_leader(member)["assignment"])], [0])
+
+    def test_a_heartbeat_that_is_repeated_after_a_failed_write_gets_the_assignment(self):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "slow", 1, kafka_consumer_session_timeout_ms=600_000)).start()
+        self.cluster.token = ""
+        self.cluster.cli("topics", "create", "orders", "--partitions", 2)
+        epoch, client = self.enter_leader("a")["epoch"], self.connect()
+        self.enter_leader("b")
+
+        def beat():
+            return client.call("ConsumerGroupHeartbeat", group="g", member="a", epoch=epoch)
+
+        self.cluster.delay_syncs(HANG_MS)
+        self.assertEqual(beat()["error"], "COORDINATOR_NOT_AVAILABLE")
+        self.cluster.delay_syncs(0)
+        repeated = self.wait_until(lambda: (got := beat())["error"] == "NONE" and got, "a heartbeat")
+        self.assertEqual(partitions_in(repeated["assignment"]), [0])
+        self.assertIsNone(beat()["assignment"])
+        self.cluster.kill()
+        self.cluster.start()
+        self.assertEqual(partitions_in(self.enter_leader("b")["assignment"]), [])
 
 
 if __name__ == "__main__":

@@ -78,6 +78,10 @@ class Coordinator {
                                              GroupProtocol::Joiner sender, std::uint64_t token_id);
     // One pattern is matched at a time, which bounds the memory and the share of the processor that it takes. TIMED_OUT.
     Result<Mutex::Guard> await_pattern_turn(Fiber& fiber);
+    // A change of a modern group takes time in proportion to its size, and all members may ask at once. So the heartbeats of large
+    // groups take turns, with pauses in which the node serves its peers and other clients. A turn lasts until the caller suspends.
+    bool is_large(std::string_view name) const;
+    Result<void> await_heartbeat_turn(Fiber& fiber);
     // Until the group's members are stored as they are now. The group must exist.
     Code wait_until_saved(Fiber& fiber, std::string_view name);
     // Removes the member, if there is one.
@@ -143,7 +147,9 @@ class Coordinator {
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;
     Mutex matching_;
-    MonoTime quiet_until_;  // about the lack of memory
+    Mutex heartbeat_turn_;
+    Duration heartbeat_time_ = {};  // spent on large groups since the last pause
+    MonoTime quiet_until_;          // about the lack of memory
     bool is_stopped_ = false;
 };
 

@@ -8,6 +8,8 @@ namespace mortar::kafka {
 namespace {
 
 constexpr Duration PATTERN_WAIT_MAX = seconds(2);
+constexpr std::size_t LARGE_GROUP_BYTES = 64u << 10;
+constexpr Duration UNPAUSED_HEARTBEAT_TIME_MAX = milliseconds(10);
 
 // A failed write does not undo the change, so a repeated request changes nothing, and would get no assignment.
 void repeat_lost_assignment(Coordinator::Entry& entry, const std::string& member_id,
@@ -26,6 +28,7 @@ ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
                                                       Subscription subscription,
                                                       GroupProtocol::Joiner sender,
                                                       std::uint64_t token_id) {
+    const MonoTime arrived_at = env_.clock.now();
     auto group = groups_.find(request.group);
     ModernGroup* modern = group == groups_.end() ? nullptr : group->second.group->modern();
     // It replaces the classic group only if it accepts the member.
@@ -46,14 +49,22 @@ ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
     if (request.member.member_id.empty()) sender.new_member_id = new_member_id(sender.client_id);
     ConsumerGroupHeartbeatResponse response =
         modern->on_heartbeat(request, std::move(subscription),
-                             {std::move(sender), env_.clock.now(), memory_check(group, token_id)});
-    if (!response.status.ok()) return response;
+                             {std::move(sender), arrived_at, memory_check(group, token_id)});
+    const auto count_time = [&] {
+        if (is_large(request.group))
+            heartbeat_time_ = heartbeat_time_ + (env_.clock.now() - arrived_at);
+    };
+    if (!response.status.ok()) {
+        count_time();
+        return response;
+    }
     if (group == groups_.end()) group = add_group(request.group, {});
     if (converted) replace_protocol(group, std::move(converted));
     recharge(group, token_id);
     const std::string member_id(request.member.member_id);
     repeat_lost_assignment(group->second, member_id, metadata_.catalog(), response);
     if (modern->is_unsaved()) after_change(group);
+    count_time();
     const Code saved = wait_until_saved(fiber, request.group);
     if (saved == Code::NONE) return response;
     group = groups_.find(request.group);
@@ -99,6 +110,18 @@ Code Coordinator::wait_until_saved(Fiber& fiber, std::string_view name) {
 
 Result<Mutex::Guard> Coordinator::await_pattern_turn(Fiber& fiber) {
     return matching_.lock(fiber, deadline_after(env_.clock, PATTERN_WAIT_MAX));
+}
+
+bool Coordinator::is_large(std::string_view name) const {
+    const auto group = groups_.find(name);
+    return group != groups_.end() && group->second.size_bytes >= LARGE_GROUP_BYTES;
+}
+
+Result<void> Coordinator::await_heartbeat_turn(Fiber& fiber) {
+    const Mutex::Guard turn = MORTAR_TRY(heartbeat_turn_.lock(fiber));
+    if (heartbeat_time_ < UNPAUSED_HEARTBEAT_TIME_MAX) return {};
+    const Duration pause = std::exchange(heartbeat_time_, {}) / 4;
+    return env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause));
 }
 
 std::function<bool(std::size_t)> Coordinator::memory_check(Groups::iterator group,

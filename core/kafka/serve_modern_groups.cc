@@ -180,6 +180,12 @@ ConsumerGroupHeartbeatResponse serve(Call& call, const ConsumerGroupHeartbeatReq
         opened = open();
         if (opened.code != Code::NONE) return {{opened.code}};
     }
+    if (opened.coordinator->is_large(request.group)) {
+        const Result<void> turn = opened.coordinator->await_heartbeat_turn(call.fiber);
+        if (!turn.ok()) return {{coordinator_code(turn.error())}};
+        opened = open();
+        if (opened.code != Code::NONE) return {{opened.code}};
+    }
     ConsumerGroupHeartbeatResponse response =
         pass_heartbeat(call, *opened.coordinator, request, std::move(pattern));
     if (response.status.ok()) call.member_of = stays ? request.group : "";

@@ -121,6 +121,22 @@ class ModernGroups(GroupCase):
         self.cluster.start()
         self.assertEqual(partitions_in(self.enter_leader("b")["assignment"]), [])
 
+    def test_others_are_served_while_a_large_group_starts(self):
+        self.start_with_orders(kafka_consumer_session_timeout_ms=600_000)
+        self.enter_leader("first")
+        node, observer, members = self.cluster.leader(), self.connect(), [self.connect() for _ in range(100)]
+        for client in observer, *members:
+            client.call("ApiVersions")
+        topics = [f"t{number}" for number in range(1000)]
+        # The node finds all requests waiting, and the observer's is the last.
+        node.process.send_signal(signal.SIGSTOP)
+        for number, client in enumerate(members):
+            client.send("ConsumerGroupHeartbeat", group="g", member=f"m{number}", rebalance_timeout=600_000, owned=[], topics=topics)
+        observer.send("ConsumerGroupDescribe", groups=["g"])
+        node.process.send_signal(signal.SIGCONT)
+        self.assertLess(len(observer.receive()["groups"][0]["members"]), 50)
+        self.assertEqual({client.receive()["error"] for client in members}, {"NONE"})
+
 
 if __name__ == "__main__":
     main()

@@ -17,12 +17,16 @@ Error leader_silent() {
 }
 
 // Only a TopicCreation has a receipt.
-Result<TopicReceipt> carry_out(Fiber& fiber, TopicAdmin& topics, MetadataLog& metadata,
+Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& metadata,
                                const ControllerCall& call) {
+    TopicAdmin& topics = term.serving.topics;
     if (const auto* creation = std::get_if<TopicCreation>(&call))
         return topics.create(fiber, *creation);
     if (const auto* used = std::get_if<CreateByUse>(&call)) {
-        MORTAR_TRY(topics.create(fiber, {used->topic}));
+        const auto declared = term.declared_counts.find(used->topic);
+        const Result<TopicReceipt> created = topics.create(
+            fiber, {used->topic, declared == term.declared_counts.end() ? 0U : declared->second});
+        if (!created.ok() && !created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) return created.error();
     } else if (const auto* set = std::get_if<SetRetention>(&call)) {
         const Topic* topic = metadata.catalog().find_topic(set->topic);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
@@ -109,8 +113,7 @@ Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& cal
     if (std::holds_alternative<ReportLogEnd>(call))
         return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
-    const TopicReceipt topic =
-        MORTAR_TRY(carry_out(fiber, term->serving.topics, node_.metadata, call));
+    const TopicReceipt topic = MORTAR_TRY(carry_out(fiber, *term, node_.metadata, call));
     CallOutcome outcome{node_.metadata.catalog().last_mutation(), {self_}, topic};
     for (const FollowerStatus& follower : node_.replica.status().followers) {
         if (follower.is_in_sync) outcome.in_sync.push_back(follower.node_id);

@@ -36,6 +36,9 @@ struct Term {
     TopicReader reader;
     Coordinator coordinator;
     Event ended;
+    // The partition counts of topics that were refused because they asked for compaction, by native name. MirrorMaker and Spring
+    // go on to use such a topic, and need it to have those partitions.
+    std::map<std::string, std::uint16_t> declared_counts;
 };
 
 class Terms final : public TermListener {

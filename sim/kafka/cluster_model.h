@@ -95,6 +95,8 @@ struct ClusterModel {
     std::map<ScramName, ScramSecret> credentials;
     AclModel acls;
     std::map<std::string, ModelTopic> topics;
+    // The partition counts of topics that a leader refused to compact, by its epoch and their name.
+    std::map<std::pair<std::int32_t, std::string>, std::int32_t> declared_counts;
     std::map<std::string, ModelGroup> groups;
     GroupOutbox outbox;
     std::int32_t leader_epoch = -1;

@@ -69,6 +69,11 @@ Metadata::Topic predict_topic(Trial& trial, Route route, const Metadata& request
     return topic;
 }
 
+std::int32_t partition_count_by_use(const ClusterModel& model, const std::string& name) {
+    const auto declared = model.declared_counts.find({model.leader_epoch, name});
+    return declared == model.declared_counts.end() ? DEFAULT_PARTITION_COUNT : declared->second;
+}
+
 void check_metadata(Trial& trial, Route route, const Metadata& request) {
     ClusterModel& model = trial.model;
     const ExchangePtr exchange = trial.talk.send(route, request);
@@ -78,7 +83,7 @@ void check_metadata(Trial& trial, Route route, const Metadata& request) {
         if (request.may_create && trial.creates_by_use && !asked.name.empty() &&
             model.may(route.token, Need::SEE, asked.name) &&
             model.topic_error(route.token, Need::CREATE, asked.name) == UNKNOWN_TOPIC_OR_PARTITION)
-            add_topic(trial, asked.name, DEFAULT_PARTITION_COUNT);
+            add_topic(trial, asked.name, partition_count_by_use(model, asked.name));
         predicted.topics.push_back(predict_topic(trial, route, request, asked));
     }
     auto seen = trial.talk.receive<Metadata>(*exchange);
@@ -139,10 +144,14 @@ CreateTopics::Created predict_creation(Trial& trial, Route route, const CreateTo
         return {topic.name, TOPIC_AUTHORIZATION_FAILED};
     if (trial.model.topics.contains(topic.name)) return {topic.name, TOPIC_ALREADY_EXISTS};
     CreateTopics::Created created{topic.name, shape_error(trial, topic)};
-    if (created.error != NO_ERROR) return created;
-    created.partition_count =
+    std::int32_t count =
         topic.partition_count == -1 ? DEFAULT_PARTITION_COUNT : topic.partition_count;
-    if (!topic.placements.empty()) created.partition_count = 1;
+    if (!topic.placements.empty()) count = 1;
+    if (created.error == INVALID_CONFIG && !request.only_validates &&
+        route.broker == trial.leader && as_map(topic.settings)["cleanup.policy"] == "compact")
+        trial.model.declared_counts[{trial.model.leader_epoch, topic.name}] = count;
+    if (created.error != NO_ERROR) return created;
+    created.partition_count = count;
     for (const auto& [name, value] : as_map(topic.settings))
         created.settings.push_back({{name, value}, SET_FOR_TOPIC});
     if (!request.only_validates) {

@@ -96,6 +96,13 @@ class Settings(Case):
         self.assertIn("no compaction", self.error_of(self.alter, "t", {"cleanup.policy": "compact"}, "APPEND").str())
         self.assertEqual(self.own_settings("t"), {})
 
+    def test_a_refused_compacted_topic_gets_its_partitions_when_it_is_used(self):
+        self.start(3)
+        self.assertEqual(self.error_of(self.create, "t", {"cleanup.policy": "compact", "retention.ms": "1"}, 7).code(), ERROR.INVALID_CONFIG)
+        self.connect(self.followers()[0]).call("Metadata", topics=["t"], auto_create=True)
+        self.produce("t", [{"value": b"v", "partition": 6}])
+        self.assertEqual((self.native("t")["partitions"], self.own_settings("t")), (7, {}))
+
     def test_retention_bytes_stay_when_partitions_are_added_natively(self):
         cli = self.start().cli
         self.create("t", {"retention.bytes": str(4 * MIB)}, 2)

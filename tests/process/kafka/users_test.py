@@ -14,6 +14,7 @@ from local_cluster import ROOT_TOKEN
 
 ERROR, ADMIN = kafka.KafkaError, kafka.admin
 FORMAT_3 = Path(__file__).resolve().parents[2] / "golden/data/format-3/kafka.tar.xz"
+FROZEN_USERS = FORMAT_3.parents[1] / "format-4/users.tar.xz"
 RECORD = [{"value": b"v"}]
 ROOT = ("PLAIN", "root", ROOT_TOKEN)
 SHOP, BILLING = ("SCRAM-SHA-256", "shop", "shop-secret"), ("SCRAM-SHA-512", "billing", "billing-secret")
@@ -115,6 +116,14 @@ class Users(ConfluentCase):
         self.cluster.cli("restore", archive, "--config", node.config)
         self.cluster.start()
         self.check_rights()
+
+    def test_frozen_users_and_acls_open(self):
+        [node] = self.prepare_secured().nodes
+        node.data.mkdir()
+        self.run_program("tar", "--no-same-owner", "-xJf", FROZEN_USERS, "-C", node.data)
+        self.cluster.start()
+        self.check_rights()
+        self.assertEqual(set(self.admin(**self.login(*ROOT)).describe_user_scram_credentials().result(PATIENCE_S)), {"shop", "billing"})
 
     def test_changes_reach_an_open_connection(self):
         self.start_with_users()

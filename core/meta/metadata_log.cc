@@ -96,6 +96,8 @@ class DiskMetadataLog final : public MetadataLog {
     Result<void> close(Fiber& fiber) override;
 
   private:
+    Result<void> await_lull(Fiber& fiber);
+
     Env& env_;
     std::optional<Sequence> commit_limit_;  // while the records after it are being removed
     Sequence marked_commit_;                // by a commit marker of an earlier process
@@ -179,8 +181,24 @@ Result<void> DiskMetadataLog::make_durable(Fiber& fiber) {
     return store_.mark_durable(fiber);
 }
 
+// Each deletion of a topic has its commit saved, which writes the whole catalog and holds up the next change. In a large catalog,
+// a series of deletions therefore shares one snapshot.
+Result<void> DiskMetadataLog::await_lull(Fiber& fiber) {
+    constexpr std::size_t LARGE_TOPIC_COUNT = 512;  // with the dead-letter topics
+    constexpr Duration LULL = milliseconds(10);
+    constexpr Duration WAIT_MAX = milliseconds(250);
+    if (catalog().topics().size() < LARGE_TOPIC_COUNT) return {};
+    const MonoTime deadline = env_.clock.now() + WAIT_MAX;
+    for (Sequence seen; seen < end().last && env_.clock.now() < deadline;) {
+        seen = commit_seq();
+        MORTAR_TRY(env_.scheduler.sleep_until(fiber, env_.clock.now() + LULL));
+    }
+    return {};
+}
+
 Result<void> DiskMetadataLog::save_commit(Fiber& fiber) {
     const Sequence asked = commit_seq();
+    if (!store_.is_commit_saved(asked)) MORTAR_TRY(await_lull(fiber));
     const Mutex::Guard guard = MORTAR_TRY(store_.mutex().lock(fiber));
     if (store_.is_commit_saved(asked)) return {};
     Result<void> saved = store_.save_generation(fiber);

@@ -3,6 +3,7 @@
 
 import contextlib
 import json
+import select
 import signal
 import sys
 import time
@@ -223,6 +224,19 @@ class Cluster(Case):
         self.assertEqual((results[0]["error"], results[-1]["error"]), ("NONE", "REQUEST_TIMED_OUT"))
         self.assertEqual({each["name"] for each in connection.call("Metadata", topics=None)["topics"]},
                          {each["name"] for each in results if "no time left" not in (each["message"] or "")})
+
+    def test_deletions_in_a_large_catalog_share_snapshots(self):
+        node = self.start().leader()
+        connection, names, snapshots = self.connect(node), [f"t{number}" for number in range(400)], set()
+        connection.call("CreateTopics", 4, topics=names, timeout=600_000)
+        connection.send("DeleteTopics", 3, topics=names[:100], timeout=600_000)
+        while not select.select([connection.socket], [], [], 0.002)[0]:
+            snapshots.update(node.data.glob("metadata/mmms-*.bin"))
+        self.assertEqual({each["error"] for each in connection.receive()["topics"]}, {"NONE"})
+        self.assertLess(len(snapshots), 40)
+        node.kill()
+        connection = self.connect(self.cluster.start().leader())
+        self.assertEqual({each["name"] for each in connection.call("Metadata", topics=None)["topics"]}, set(names[100:]))
 
     def test_pipelined_native_changes_outlast_one_timeout(self):
         self.cluster = self.enterContext(SlowCluster(BIN, self.root / "slow", 1)).start()

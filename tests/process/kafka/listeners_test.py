@@ -5,19 +5,22 @@ import json
 
 from kafka_case import BIN, KafkaCase, free_ports, main
 
+# Another spelling of 127.0.0.1. Unlike localhost, it never resolves to an IPv6 address.
+ALIAS = "127.1"
+
 
 class Listeners(KafkaCase):
     def start_with_names(self, *names):
         """Returns the address that each node advertises on its second port."""
         ports = free_ports(len(self.prepare(3, kafka_initial_rebalance_delay_ms=0).nodes))
         for node, name, port in zip(self.cluster.nodes, names, ports, strict=True):
-            listener = {"name": name, "listen": f"127.0.0.1:{port}", "advertise": f"localhost:{port}"}
+            listener = {"name": name, "listen": f"127.0.0.1:{port}", "advertise": f"{ALIAS}:{port}"}
             node.config.write_text(json.dumps(json.loads(node.config.read_text()) | {"kafka_listeners": [listener]}))
         self.cluster.start()
-        return [f"localhost:{port}" for port in ports]
+        return [f"{ALIAS}:{port}" for port in ports]
 
     def kcat_at(self, address, *arguments, **options):
-        return self.run_program("kcat", "-b", address, "-X", "broker.address.family=v4", *arguments, **options)
+        return self.run_program("kcat", "-b", address, *arguments, **options)
 
     def await_brokers(self, address, expected):
         self.wait_until(lambda: [each["name"] for each in json.loads(self.kcat_at(address, "-L", "-J", "-m", 60))["brokers"]] == expected,
@@ -30,7 +33,7 @@ class Listeners(KafkaCase):
                 self.await_brokers(address, addresses)
         self.kcat("-P", "-t", "orders", given="hello\n")
         read = self.kcat_at(second[2], "-G", "g", "-X", "auto.offset.reset=earliest", "-d", "cgrp", "-c", 1, "orders",
-                            says="coordinator is localhost:")
+                            says=f"coordinator is {ALIAS}:")
         self.assertEqual(read, "hello\n")
 
     def test_a_node_that_lacks_the_name_is_left_out_and_logged(self):

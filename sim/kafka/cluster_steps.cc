@@ -93,8 +93,9 @@ void describe_log_dirs(Trial& trial) {
     Route route = trial.draw_route(DescribeLogDirs::API);
     route.broker = trial.leader;
     const bool wants_all = trial.rng.one_in(2);
-    const std::vector<TopicPartition> asked =
+    std::vector<TopicPartition> asked =
         wants_all ? trial.all_partitions() : trial.draw_partitions();
+    if (!wants_all && trial.rng.one_in(3)) asked.clear();
     auto seen =
         trial.talk.call(route, wants_all ? DescribeLogDirs() : DescribeLogDirs{by_topic(asked)});
     std::map<TopicPartition, std::int64_t> sizes;

@@ -47,9 +47,10 @@ ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
         modern->distrust_targets();
     }
     if (request.member.member_id.empty()) sender.new_member_id = new_member_id(sender.client_id);
+    ModernGroup::Arrival arrival{std::move(sender), arrived_at, {}};
+    arrival.has_memory = memory_check(group, token_id);
     ConsumerGroupHeartbeatResponse response =
-        modern->on_heartbeat(request, std::move(subscription),
-                             {std::move(sender), arrived_at, memory_check(group, token_id)});
+        modern->on_heartbeat(request, std::move(subscription), arrival);
     const auto count_time = [&] {
         if (is_large(request.group))
             heartbeat_time_ = heartbeat_time_ + (env_.clock.now() - arrived_at);
@@ -145,10 +146,12 @@ std::unique_ptr<GroupProtocol> Coordinator::make_group(ModernMembership members)
 std::unique_ptr<GroupProtocol> Coordinator::decode_group(const StoredGroup& stored) const {
     if (stored.modern) {
         std::optional<ModernMembership> members = ModernMembership::decode(*stored.modern);
-        return members ? make_group(std::move(*members)) : nullptr;
+        if (!members) return nullptr;
+        return make_group(std::move(*members));
     }
     std::optional<Membership> members = Membership::decode(stored.membership);
-    return members ? make_group(std::move(*members)) : nullptr;
+    if (!members) return nullptr;
+    return make_group(std::move(*members));
 }
 
 void Coordinator::try_to_make_classic(Groups::iterator group) {

@@ -31,13 +31,15 @@ void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
         return;
     }
     MORTAR_ASSERT(encoded->size() <= input.size());
-    // Only the two bytes of a query's flags may differ: all but the lowest bit are ignored, and encoded as 0.
+    // Only the two bytes of a query's flags may differ: undefined bits are ignored, and encoded as 0.
+    const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
+    const std::byte defined = reencode == read ? std::byte{0b101} : std::byte{0b001};
     std::size_t flags_at = encoded->size();
     for (std::size_t i = 0; i < encoded->size(); ++i) {
         if ((*encoded)[i] == input[i]) continue;
         flags_at = std::min(flags_at, i);
         MORTAR_ASSERT(i < flags_at + sizeof(std::uint16_t));
-        MORTAR_ASSERT((*encoded)[i] <= (input[i] & std::byte{1}));
+        MORTAR_ASSERT(((*encoded)[i] & ~(input[i] & defined)) == std::byte{0});
     }
     const Result<ByteVector> again = reencode(*encoded);
     MORTAR_ASSERT(again.ok() && *again == *encoded);

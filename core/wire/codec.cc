@@ -24,9 +24,13 @@ void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
     to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
 }
 
+bool has_kafka_fields(const Pub& pub) {
+    return pub.properties && (pub.flags & PUB_FLAG_KAFKA) != 0;
+}
+
 FrameWriter write_fields(ByteVector& out, const Pub& pub, FrameWriter::Body body) {
     const std::size_t kafka_bytes =
-        pub.kafka_fields.empty() ? 0 : sizeof(std::uint32_t) + pub.kafka_fields.size();
+        has_kafka_fields(pub) ? sizeof(std::uint32_t) + pub.kafka_fields.size() : 0;
     FrameWriter to(out, Op::PUB, PUB_FIXED_BYTES + long_id_bytes(pub.topic_id) + pub.key.size(),
                    body_bytes(pub) + kafka_bytes, body);
     to.id(pub.topic_id).id(pub.partition).id(pub.producer_id).id(pub.producer_seq).u16(pub.flags);
@@ -438,7 +442,7 @@ void encode(ByteVector& out, const Declare& declare) {
 void encode(ByteVector& out, const Pub& pub) {
     write_fields(out, pub, FrameWriter::Body::FOLLOWS_HERE).finish_with_body(pub.value);
     if (pub.properties) encode(out, *pub.properties);
-    if (pub.kafka_fields.empty()) return;
+    if (!has_kafka_fields(pub)) return;
     ByteWriter(out).u32(length32(pub.kafka_fields.size(), MAX_FRAME_LEN));
     ByteWriter(out).bytes(pub.kafka_fields);
 }

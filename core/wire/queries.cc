@@ -61,13 +61,14 @@ std::vector<Position> take_positions(FieldReader& in) {
     return positions;
 }
 
-// Empty if the result ends before them.
+// Empty if the result ends before them, or has another tail. Their names ascend.
 TopicSettings settings_after_hold(FieldReader in) {
     (void)in.u8("hold");
     (void)in.text("group", in.u16("group_len"));
     TopicSettings settings;
     for (std::size_t left = in.u16("settings_len"); left > 0 && !in.has_failed(); --left) {
         const std::string_view name = in.text("name", in.u16("name_len"));
+        if (!settings.empty() && name <= settings.rbegin()->first) return {};
         settings.emplace(name, in.text("value", in.u16("value_len")));
     }
     return in.has_failed() ? TopicSettings() : settings;

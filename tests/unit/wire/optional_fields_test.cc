@@ -56,5 +56,27 @@ TEST(OptionalFields, each_query_carries_what_its_flag_adds) {
     EXPECT_FALSE(decode_read(payload_of(Read{TopicId(1), 0, 0, 0, {}})).value().peek_bytes);
 }
 
+TEST(OptionalFields, a_tail_with_a_repeated_name_is_not_taken_for_settings) {
+    wire::TopicDescription topic;
+    topic.topic_id = TopicId(1);
+    topic.settings = {{"a", "1"}, {"b", "2"}};
+    ByteVector result = wire::encode_result(topic);
+    EXPECT_EQ(wire::decode_topic_description(result).value().settings, topic.settings);
+    result.at(result.size() - 4) = std::byte{'a'};
+    EXPECT_TRUE(wire::decode_topic_description(result).value().settings.empty());
+}
+
+TEST(OptionalFields, empty_kafka_fields_have_a_length_if_their_flag_is_set) {
+    wire::Pub pub;
+    pub.flags = wire::PUB_FLAG_PROPERTIES;
+    pub.properties = wire::Properties();
+    ByteVector plain;
+    wire::encode(plain, pub);
+    pub.flags |= wire::PUB_FLAG_KAFKA;
+    ByteVector flagged;
+    wire::encode(flagged, pub);
+    EXPECT_EQ(flagged.size(), plain.size() + sizeof(std::uint32_t));
+}
+
 }  // namespace
 }  // namespace mortar::wire::optional_fields_test

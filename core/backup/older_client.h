@@ -1,5 +1,5 @@
 // A client decodes the catalog of its backup, and release 0.3.0 knows only storage format 3. It gets an archive in that format,
-// with all that is newer in places that it copies without interpreting them. This release restores the whole.
+// with all that is newer in places that it copies without interpreting them. This release restores those too.
 #pragma once
 
 #include "core/meta/backup_manifest.h"
@@ -11,7 +11,8 @@ std::uint64_t new_backup_id(std::uint64_t random);
 bool needs_format_3(std::uint64_t backup_id, const Catalog& catalog);
 
 Result<ByteVector> encode_for_format_3(BackupManifest manifest);
-// For records of $kafka.offsets. The second undoes the first.
+// For records of $kafka.offsets. The second undoes the first, but an update of members that exceeds
+// RECORD_EXTENSIONS_BYTES_MAX leaves its group without members.
 Result<ByteVector> wrap_newer_group_records(ByteSpan records);
 Result<ByteVector> unwrap_group_records(ByteSpan records);
 

@@ -95,7 +95,7 @@ class PartitionTable final : private Partition::Listener {
     std::set<TopicId> take_grown_topics() { return std::exchange(grown_topics_, {}); }
     // For keyless PUBs: 0, 1, .. n-1, 0, ..
     PartitionIndex next_round_robin(TopicId topic_id);
-    // Flushes and closes every log; the first error, after all were closed.
+    // Flushes and closes every log; the first error, after all were closed. A log that a read had closed for recovery is no error.
     Result<void> close(Fiber& fiber);
 
     // Of all logs; bounded by admission.

@@ -79,6 +79,7 @@ struct Config {
     bool admin_requires_token = false;
     bool admin_console = false;
     std::vector<std::string> admin_hosts;  // empty = any
+    bool allows_anonymous = false;         // no key: only the command line can turn tokens off
     bool operator==(const Config&) const = default;
 };
 

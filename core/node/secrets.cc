@@ -147,6 +147,7 @@ std::string client_digests_path(const Config& config) {
 
 Result<std::vector<Sha256Digest>> load_client_tokens(Fiber& fiber, Disk& disk, const Config& config,
                                                      const SecretFileReader& read_file) {
+    if (config.allows_anonymous) return std::vector<Sha256Digest>();
     const std::string path = client_digests_path(config);
     const std::string advice =
         "make a token with `mortarmq-hash-token --new` and put its digest line into " + path;
@@ -154,7 +155,9 @@ Result<std::vector<Sha256Digest>> load_client_tokens(Fiber& fiber, Disk& disk, c
     if (config.client_digests_file.empty()) {
         const Result<ByteVector> bytes =
             read_whole_file(fiber, disk, TOKENS_PATH, SECRET_FILE_BYTES_MAX);
-        if (bytes.is(ErrorCode::NOT_FOUND)) return no_tokens(config, advice);
+        if (bytes.is(ErrorCode::NOT_FOUND))
+            return no_tokens(config,
+                             advice + " (for tests, --allow-anonymous gives anyone all rights)");
         if (!bytes.ok()) return bytes.error();
         text = as_string_view(*bytes);
     } else {

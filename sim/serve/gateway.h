@@ -10,17 +10,17 @@
 #include <vector>
 
 #include "io-sim/node.h"
-#include "sim/serve/loopback_listener.h"
+#include "sim/serve/listening_socket.h"
 #include "sim/socket/socket.h"
 
 namespace mortar::sim {
 
-using LoopbackListeners = std::vector<std::unique_ptr<LoopbackListener>>;
+using ListeningSockets = std::vector<std::unique_ptr<ListeningSocket>>;
 
 // One of each kind for each broker, in their order.
 struct ServedPorts {
-    LoopbackListeners native;
-    LoopbackListeners kafka;  // empty without a Kafka listener
+    ListeningSockets native;
+    ListeningSockets kafka;  // empty without a Kafka listener
 };
 
 class Gateway {
@@ -46,7 +46,7 @@ class Gateway {
 
     SimNode& node_;
     // Each port, with the simulated address to which it leads.
-    std::vector<std::pair<LoopbackListener*, std::string>> routes_;
+    std::vector<std::pair<ListeningSocket*, std::string>> routes_;
     realsim::Poller poller_;
     std::uint64_t received_bytes_ = 0;
 };

@@ -28,22 +28,24 @@ Duration real_time() {
 
 class OutsideClients : public Clients, private EventTarget {
   public:
-    OutsideClients(RunState& state, const ServedPorts& ports, Duration duration,
+    OutsideClients(RunState& state, const ServedPorts& ports, const ServeOptions& options,
                    std::function<bool()> is_interrupted)
         : state_(state),
           gateway_(state.world.add_node("clients"), ports),
-          real_end_(real_time<std::chrono::steady_clock>() + duration),
+          real_end_(real_time<std::chrono::steady_clock>() + options.duration),
           is_interrupted_(std::move(is_interrupted)) {
         const Duration wall = real_time<std::chrono::system_clock>() - SETUP;
         state.world.set_wall_start_unix_ms(static_cast<std::uint64_t>(wall.to_ms()));
         state.checkers.insert(state.checkers.begin(), std::make_unique<CheckerAllowances>(state));
         // Leader hints and Kafka's metadata name these addresses.
         for (const auto& broker : state.brokers) {
-            broker->configure = [&ports, index = broker->index()](BrokerOptions& options) {
-                Config& config = options.config;
+            broker->configure = [&ports, options, index = broker->index()](BrokerOptions& node) {
+                Config& config = node.config;
                 for (std::size_t i = 0; i < config.peers.size() && ports.native.size() > 1; ++i)
                     config.peers[i].client_addr = ports.native[i]->address();
                 if (!ports.kafka.empty()) config.advertise_kafka = ports.kafka[index]->address();
+                config.allows_anonymous = !options.needs_token();
+                if (options.is_test) config.partition_default_count = 1;
             };
         }
     }
@@ -125,9 +127,9 @@ class OutsideClients : public Clients, private EventTarget {
 }  // namespace
 
 std::unique_ptr<Clients> make_outside_clients(RunState& state, const ServedPorts& ports,
-                                              Duration duration,
+                                              const ServeOptions& options,
                                               std::function<bool()> is_interrupted) {
-    return std::make_unique<OutsideClients>(state, ports, duration, std::move(is_interrupted));
+    return std::make_unique<OutsideClients>(state, ports, options, std::move(is_interrupted));
 }
 
 }  // namespace mortar::sim

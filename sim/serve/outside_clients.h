@@ -10,15 +10,16 @@
 
 #include "sim/base/scenario.h"
 #include "sim/serve/gateway.h"
+#include "sim/serve/serve.h"
 
 namespace mortar::sim {
 
 inline constexpr std::uint64_t SERVE_RECEIVED_BYTES_MAX = std::uint64_t{128} << 20;
 inline constexpr std::uint64_t SERVE_TRACE_EVENTS_MAX = 1'000'000;
 
-// Serving lasts for `duration` of real time, or until `is_interrupted`.
+// Serving lasts for `options.duration` of real time, or until `is_interrupted`.
 std::unique_ptr<Clients> make_outside_clients(RunState& state, const ServedPorts& ports,
-                                              Duration duration,
+                                              const ServeOptions& options,
                                               std::function<bool()> is_interrupted);
 
 }  // namespace mortar::sim

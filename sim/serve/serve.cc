@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <unistd.h>
 
 #include <csignal>
 #include <cstdio>
@@ -28,12 +29,32 @@ void stop_serving_on(int signal_number) {
     ::sigaction(signal_number, &action, nullptr);
 }
 
-Result<LoopbackListeners> open_listeners(const char* option, std::uint16_t first_port,
-                                         std::uint64_t count) {
-    LoopbackListeners listeners;
+const std::string& advertised_host(const ServeOptions& options) {
+    return options.advertised_host.empty() ? options.host : options.advertised_host;
+}
+
+Result<void> check_hosts(const ServeOptions& options) {
+    if (!is_loopback_host(options.host) && !options.allows_anonymous) {
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "--host " + options.host +
+                              " is not loopback, and a simulated cluster has no secret token; "
+                              "--allow-anonymous gives anyone all rights");
+    }
+    const std::string& advertised = advertised_host(options);
+    if (!is_wildcard_host(advertised) && parse_address(advertised + ":1").ok()) return {};
+    return make_error(ErrorCode::INVALID_ARGUMENT, "clients cannot be sent to '" + advertised +
+                                                       "'; give --advertise HOST, without a port");
+}
+
+Result<ListeningSockets> open_listeners(const ServeOptions& options, const char* option,
+                                        std::uint16_t first_port, std::uint64_t count) {
+    ListeningSockets listeners;
     for (std::uint64_t i = 0; i < count; ++i) {
-        auto opened = LoopbackListener::open(
-            static_cast<std::uint16_t>(first_port == 0 ? 0 : first_port + i));
+        auto opened = ListeningSocket::open(
+            options.host, static_cast<std::uint16_t>(first_port == 0 ? 0 : first_port + i),
+            advertised_host(options));
+        if (opened.is(ErrorCode::ADDRESS_INVALID))
+            return make_error(ErrorCode::ADDRESS_INVALID, "--host: " + opened.error().detail);
         if (!opened.ok()) {
             return make_error(opened.error().code, fmt::format("{}; {} 0 takes free ports",
                                                                opened.error().detail, option));
@@ -43,7 +64,7 @@ Result<LoopbackListeners> open_listeners(const char* option, std::uint16_t first
     return listeners;
 }
 
-std::string addresses_of(const LoopbackListeners& listeners) {
+std::string addresses_of(const ListeningSockets& listeners) {
     std::vector<std::string> addresses;
     for (const auto& listener : listeners)
         addresses.push_back(listener->address());
@@ -55,10 +76,11 @@ class ServeScenario : public Scenario {
     explicit ServeScenario(const ServeOptions& options) : options_(options) {}
 
     Result<void> open_ports(std::uint64_t count) {
-        ports_.native = MORTAR_TRY(open_listeners("--port", options_.first_port, count));
+        MORTAR_TRY(check_hosts(options_));
+        ports_.native = MORTAR_TRY(open_listeners(options_, "--port", options_.first_port, count));
         if (!options_.first_kafka_port) return {};
         ports_.kafka =
-            MORTAR_TRY(open_listeners("--kafka-port", *options_.first_kafka_port, count));
+            MORTAR_TRY(open_listeners(options_, "--kafka-port", *options_.first_kafka_port, count));
         return {};
     }
     const ServedPorts& ports() const { return ports_; }
@@ -74,7 +96,8 @@ class ServeScenario : public Scenario {
                 {"unsettled_max", 1'048'576},
                 {"format", FORMAT_STARTS_AT_4},
                 {"kafka", options_.first_kafka_port ? 1 : 0},
-                {"kafka_join_delay_ms", Config().kafka_initial_rebalance_delay_ms},
+                {"kafka_join_delay_ms",
+                 options_.is_test ? 0 : defaults.kafka_initial_rebalance_delay_ms},
                 {"long_ids", 0},
                 {"disk", 1},
                 {"segment_max_bytes", 1'048'576},
@@ -95,21 +118,28 @@ class ServeScenario : public Scenario {
     }
 
     std::unique_ptr<Clients> make_clients(RunState& state) const override {
-        return make_outside_clients(state, ports_, options_.duration,
-                                    [] { return g_serve_interrupted != 0; });
+        return make_outside_clients(state, ports_, options_, [this] {
+            return g_serve_interrupted != 0 || (options_.is_test && ::getppid() != parent_);
+        });
     }
 
     std::string arguments() const override {
-        return " --faults-for " +
-               exact_duration_text(static_cast<std::uint64_t>(options_.faults_duration.to_ms())) +
-               (options_.first_kafka_port
-                    ? fmt::format(" --kafka-port {}", *options_.first_kafka_port)
-                    : "");
+        std::string text =
+            " --faults-for " +
+            exact_duration_text(static_cast<std::uint64_t>(options_.faults_duration.to_ms()));
+        if (options_.first_kafka_port)
+            text += fmt::format(" --kafka-port {}", *options_.first_kafka_port);
+        if (options_.is_test) text += " --test";
+        if (options_.allows_anonymous) text += " --allow-anonymous";
+        if (options_.host != ServeOptions().host) text += " --host " + options_.host;
+        if (!options_.advertised_host.empty()) text += " --advertise " + options_.advertised_host;
+        return text;
     }
 
   private:
     ServeOptions options_;
     ServedPorts ports_;
+    pid_t parent_ = ::getppid();
 };
 
 int refuse_to_serve(const std::string& reason) {
@@ -142,7 +172,7 @@ int serve(const RunOptions& run, const ServeOptions& options, const ReportOption
     say("MORTARMQ_ADDR={}\n", addresses_of(scenario->ports().native));
     if (options.first_kafka_port)
         say("KAFKA_BOOTSTRAP_SERVERS={}\n", addresses_of(scenario->ports().kafka));
-    say("MORTARMQ_TOKEN={}\n", CLIENT_TOKEN);
+    say("MORTARMQ_TOKEN={}\n", options.needs_token() ? CLIENT_TOKEN : "");
     std::fflush(stdout);
     fmt::print(stderr,
                "sim: serving; Ctrl-C ends the run and prints the verdict\n"

@@ -49,7 +49,7 @@ Omitted keys take their defaults. To change a setting, edit the file and restart
 ```console
 $ mortarmqd --print-default-config > broker.json
 $ mortarmqd --config broker.json --check-config
-mortarmqd: listen_client "0.0.0.0:7188" can be reached by other machines, but clients need no token; make a token with `mortarmq-hash-token --new` and put its digest line into ./data/auth/client.sha256
+mortarmqd: listen_client "0.0.0.0:7188" can be reached by other machines, but clients need no token; make a token with `mortarmq-hash-token --new` and put its digest line into ./data/auth/client.sha256 (for tests, --allow-anonymous gives anyone all rights)
 $ mkdir -p data/auth
 $ (umask 077; mortarmq-hash-token --new > new-token)
 $ grep digest new-token > data/auth/client.sha256
@@ -98,7 +98,8 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 ## Development mode
 
 `mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
-The admin port is two above the client port, the WebSocket port three, and with `--kafka` the Kafka port four. A host other than loopback needs a token.
+The admin port is two above the client port, the WebSocket port three, and with `--kafka` the Kafka port four. A host other than loopback needs a token,
+or `--allow-anonymous`, which gives anyone all rights.
 
 ## Tokens and keys
 

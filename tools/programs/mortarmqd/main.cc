@@ -27,6 +27,7 @@
 #include "tools/programs/mortarmqd/running_file.h"
 #include "tools/programs/mortarmqd/secret_reader.h"
 #include "tools/programs/mortarmqd/settings.h"
+#include "tools/programs/mortarmqd/test_mode.h"
 #include "tools/programs/mortarmqd/tls_ports.h"
 
 namespace {
@@ -46,6 +47,7 @@ constexpr const char* EXAMPLES =
     "  mortarmqd --dev                              one node on 127.0.0.1, data in ./data\n"
     "  mortarmqd --dev --data-dir /tmp/mq           the same with another data directory\n"
     "  mortarmqd --dev --port 8188                  the same on ports 8188 to 8191\n"
+    "  mortarmqd --test                             a temporary node for an application's tests\n"
     "  mortarmqd --print-default-config > mq.json   write the default configuration\n"
     "  mortarmqd --config mq.json --check-config    validate it and print the effective values\n"
     "  mortarmqd --config mq.json                   run; SIGTERM or Ctrl-C shuts down cleanly\n"
@@ -148,7 +150,8 @@ int check_config(const Config& config) {
     return EXIT_STOPPED;
 }
 
-int serve(const Config& loaded, const mortar::Settings& settings, const Arguments& arguments) {
+int serve(const Config& loaded, const mortar::Settings& settings, const Arguments& arguments,
+          mortar::TestMode* test_mode) {
     Config config = loaded;
     // People look for their data later, and from other folders.
     std::error_code failed;
@@ -163,6 +166,9 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     const Result<mortar::LoadedTls> certificates = mortar::load_tls(config, mortar::TlsLoad::START);
     if (!certificates.ok()) return fail(certificates.error());
     certificates->log_warnings(env.log());
+    if (config.allows_anonymous)
+        env.log().warn("anonymous_clients",
+                       {{"reason", "anyone who reaches a port has all rights"}});
     mortar::TlsPorts tls(env.env(), certificates->context);
     std::optional<Result<void>> ended;
     {
@@ -181,11 +187,16 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
         options.console_scripts = mortar::CONSOLE_SCRIPTS;
         options.client_script = mortar::CLIENT_SCRIPT;
         tls.install(options);
+        if (test_mode != nullptr) test_mode->install(options, env.env().net);
         options.on_ready = [&] {
             // To whom started us, when it asked for that; else nothing happens.
             sd_notify(0, "READY=1");
             env.scheduler().spawn("reload",
                                   [&](mortar::Fiber& fiber) { reloader.run(fiber, *broker); });
+            if (test_mode == nullptr) return;
+            env.scheduler().spawn("test_mode", [&](mortar::Fiber& fiber) {
+                test_mode->run(fiber, env.env(), config, *broker);
+            });
         };
         broker.emplace(env.env(), std::move(options));
         const Result<void> caught =
@@ -208,6 +219,26 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     }
     if (!ended->ok()) return fail(ended->error());
     return EXIT_STOPPED;
+}
+
+int run(Arguments arguments) {
+    std::optional<mortar::TestMode> test_mode;
+    if (arguments.settings.test) test_mode.emplace();
+    if (test_mode && arguments.settings.data_dir.empty()) {
+        const Result<std::string> created = test_mode->create_data_dir();
+        if (!created.ok()) return fail(created.error());
+        arguments.settings.data_dir = *created;
+    }
+    const mortar::Settings settings(arguments.settings);
+    if (!settings.has_source()) {
+        std::fprintf(stderr, "mortarmqd: give --config FILE or --dev; --help shows examples\n");
+        return EXIT_CONFIG;
+    }
+    const Result<Config> loaded = settings.load();
+    if (!loaded.ok()) return fail(loaded.error());
+    if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
+    if (arguments.check_config) return check_config(*loaded);
+    return serve(*loaded, settings, arguments, test_mode ? &*test_mode : nullptr);
 }
 
 // The logs' memory comes and goes in pieces of up to 1 MiB. Given back to the system each time, its page faults cost a fifth
@@ -237,47 +268,48 @@ int main(int argc, char** argv) {
         app.add_option("--config", arguments.settings.config_path, "JSON configuration file");
     auto* dev = app.add_flag("--dev", arguments.settings.dev,
                              "run a single node on 127.0.0.1 without a configuration file");
-    app.add_option("--data-dir", arguments.settings.data_dir,
-                   "data directory for --dev (default: ./data)")
-        ->needs(dev);
-    app.add_option("--host", arguments.settings.host,
-                   "address that --dev listens on (default: 127.0.0.1); other than loopback, it "
-                   "needs a token")
-        ->type_name("HOST")
-        ->needs(dev);
-    app.add_option("--port", arguments.settings.port,
-                   "client port for --dev (default: 7188); admin is PORT+2, WebSocket PORT+3; 0 "
-                   "picks free ports")
-        ->type_name("PORT")
-        ->needs(dev);
-    app.add_flag("--kafka", arguments.settings.kafka, "--dev also serves Kafka clients, on PORT+4")
-        ->needs(dev);
+    auto* test = app.add_flag(
+        "--test", arguments.settings.test,
+        "as --dev --kafka, with temporary data, free ports, one partition by default, no rebalance "
+        "delay and the console; prints its addresses when ready, and ends with its parent");
+    const auto single_node_options = {
+        app.add_option("--data-dir", arguments.settings.data_dir,
+                       "data directory for --dev (default: ./data), or one that --test keeps"),
+        app.add_option("--host", arguments.settings.host,
+                       "address that --dev or --test listens on (default: 127.0.0.1); other than "
+                       "loopback, it needs a token or --allow-anonymous")
+            ->type_name("HOST"),
+        app.add_option("--port", arguments.settings.port,
+                       "client port for --dev (default: 7188) or --test; admin is PORT+2, "
+                       "WebSocket PORT+3; 0 picks free ports")
+            ->type_name("PORT"),
+        app.add_flag("--kafka", arguments.settings.kafka,
+                     "--dev also serves Kafka clients, on PORT+4")};
+    app.add_flag("--allow-anonymous", arguments.settings.allows_anonymous,
+                 "give all rights to clients without a token, on any address");
     app.add_option("--initial-format", arguments.initial_format,
-                   "storage format of a new cluster (default: 3); 2 allows a rollback to 0.2.0, "
-                   "and 1 to 0.1.0")
+                   "storage format of a new cluster (default: 4); 3 allows a rollback to 0.3.0, "
+                   "2 to 0.2.0, and 1 to 0.1.0")
         ->range(1, int{mortar::STORAGE_FORMAT_MAX});
     app.add_flag("--check-config", arguments.check_config,
                  "validate the configuration, print the effective values and exit");
     app.add_flag("--print-default-config", arguments.print_default_config,
                  "print the default configuration and exit");
-    config->excludes(dev);
+    config->excludes(dev)->excludes(test);
     try {
         app.parse(argc, argv);
     } catch (const mortar::cmdline::ParseError& error) {
         return finish(app.exit(error) == 0 ? EXIT_STOPPED : EXIT_CONFIG);
     }
+    if (arguments.settings.test) arguments.settings.dev = arguments.settings.kafka = true;
+    for (const mortar::cmdline::Option* option : single_node_options) {
+        if (option->count() == 0 || arguments.settings.dev) continue;
+        mortar::cli::print_stderr("mortarmqd: {} requires --dev or --test\n", option->long_name());
+        return EXIT_CONFIG;
+    }
     if (arguments.print_default_config) {
         std::fputs(mortar::default_config_text().c_str(), stdout);
         return finish(EXIT_STOPPED);
     }
-    const mortar::Settings settings(arguments.settings);
-    if (!settings.has_source()) {
-        std::fprintf(stderr, "mortarmqd: give --config FILE or --dev; --help shows examples\n");
-        return EXIT_CONFIG;
-    }
-    const Result<Config> loaded = settings.load();
-    if (!loaded.ok()) return fail(loaded.error());
-    if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
-    if (arguments.check_config) return finish(check_config(*loaded));
-    return serve(*loaded, settings, arguments);
+    return finish(run(arguments));
 }

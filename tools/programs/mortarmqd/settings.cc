@@ -74,8 +74,9 @@ Result<std::vector<ConfigOverride>> dev_listeners(const SettingsArguments& argum
     std::vector<const char*> keys(DEV_LISTENERS.begin(), DEV_LISTENERS.end());
     if (arguments.kafka) keys.push_back("listen_kafka");
     const std::uint64_t port_max = 65536 - keys.size();
+    const std::uint64_t default_port = arguments.test ? 0 : standard.port;
     const Result<std::uint64_t> first =
-        arguments.port.empty() ? std::uint64_t{standard.port} : parse_whole_number(arguments.port);
+        arguments.port.empty() ? default_port : parse_whole_number(arguments.port);
     if (!first.ok() || *first > port_max) {
         return bad_setting(
             fmt::format("--port: '{}' is not a number from 0 to {}", arguments.port, port_max));
@@ -86,6 +87,22 @@ Result<std::vector<ConfigOverride>> dev_listeners(const SettingsArguments& argum
         listeners.push_back({"--dev", key, fmt::format("{}:{}", host, port)});
     }
     return listeners;
+}
+
+std::vector<ConfigOverride> test_defaults() {
+    return {{"--test", "partition_default_count", "1"},
+            {"--test", "kafka_initial_rebalance_delay_ms", "0"},
+            {"--test", "admin_console", "true"}};
+}
+
+Result<void> allow_anonymous_clients(Config& config) {
+    if (!config.client_digests_file.empty())
+        return bad_setting("--allow-anonymous contradicts client_digests_file \"" +
+                           config.client_digests_file + "\"");
+    if (config.admin_requires_token)
+        return bad_setting("--allow-anonymous contradicts admin_requires_token");
+    config.allows_anonymous = true;
+    return {};
 }
 
 std::string home_directory(const std::string& user) {
@@ -136,7 +153,9 @@ Result<Config> Settings::load() const {
         if (!read.ok()) return bad_setting("--config: " + read.error().detail);
         text = std::move(*read);
     }
-    std::vector<ConfigOverride> overrides = variables_;
+    std::vector<ConfigOverride> overrides;
+    if (arguments_.test) overrides = test_defaults();
+    overrides.insert(overrides.end(), variables_.begin(), variables_.end());
     if (arguments_.dev) {
         const std::vector<ConfigOverride> listeners = MORTAR_TRY(dev_listeners(arguments_));
         const bool are_defaults = arguments_.host.empty() && arguments_.port.empty();
@@ -145,7 +164,9 @@ Result<Config> Settings::load() const {
     }
     Config config = MORTAR_TRY(parse_config(text, overrides, path));
     if (arguments_.dev && config.peers.size() > 1)
-        return bad_setting("--dev runs a single node, but MORTARMQ_PEERS names a cluster");
+        return bad_setting(fmt::format("{} runs a single node, but MORTARMQ_PEERS names a cluster",
+                                       arguments_.test ? "--test" : "--dev"));
+    if (arguments_.allows_anonymous) MORTAR_TRY(allow_anonymous_clients(config));
     if (!arguments_.data_dir.empty()) config.data_dir = arguments_.data_dir;
     MORTAR_TRY(expand_path("data_dir", config.data_dir));
     MORTAR_TRY(expand_path("client_digests_file", config.client_digests_file));

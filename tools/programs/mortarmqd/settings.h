@@ -18,6 +18,8 @@ struct SettingsArguments {
     std::string host;
     std::string port;
     bool kafka = false;
+    bool test = false;  // needs dev and kafka
+    bool allows_anonymous = false;
 };
 
 class Settings {

@@ -123,7 +123,7 @@ cmdline::Option* add_handler_options(cmdline::App& to, HandlerOptions& options) 
 
 void add_serve_options(cmdline::App& to, ServeOptions& options) {
     to.add_option("--port", options.first_port,
-                  "the first of three consecutive ports on 127.0.0.1; 0 takes free ports")
+                  "the first of three consecutive ports; 0 takes free ports")
         ->range(0, 65'533)
         ->capture_default_str();
     to.add_option_function(
@@ -137,6 +137,15 @@ void add_serve_options(cmdline::App& to, ServeOptions& options) {
     add_duration(
         to, "--for", [&options](Duration duration) { options.duration = duration; },
         "end after this long, if no SIGINT or SIGTERM comes first (default and limit: 1h)");
+    to.add_option("--host", options.host,
+                  "the IPv4 address to listen on; other than loopback, it needs --allow-anonymous")
+        ->capture_default_str();
+    to.add_option("--advertise", options.advertised_host,
+                  "the host that clients are sent to (default: --host)");
+    to.add_flag("--allow-anonymous", options.allows_anonymous, "clients use no token and no SASL");
+    to.add_flag("--test", options.is_test,
+                "as mortarmqd --test: free ports, also for Kafka, no token, one partition by "
+                "default, no rebalance delay, and an end with the parent process");
 }
 
 Result<void> parse_pins(const std::vector<std::string>& texts, RunOptions& options) {
@@ -192,6 +201,7 @@ class Parser {
     // These turn the texts below into Arguments.
     Result<void> finish();
     Result<void> finish_run();
+    void finish_serve();
     Result<void> finish_crashpoints();
     Result<void> finish_seeds();
 
@@ -321,9 +331,8 @@ void Parser::add_sweep() {
 }
 
 void Parser::add_serve() {
-    cmdline::App* command =
-        add_command(Command::SERVE, "serve",
-                    "offer the simulated cluster to real clients on loopback ports, in real time");
+    cmdline::App* command = add_command(
+        Command::SERVE, "serve", "offer the simulated cluster to real clients, in real time");
     command->add_option("--seed", seed_, "fixes only the fault plan, not the whole run")
         ->check(check_number);
     command->add_option("--nemesis", args_.run.nemesis, "as for one run");
@@ -447,11 +456,17 @@ Result<void> Parser::finish() {
         args_.command = Command::LIST;
     args_.limits.time = std::chrono::seconds(parse_span_s(minimize_for_));
     args_.limits.jobs = args_.sweep.jobs;
-    if (args_.command == Command::SERVE && args_.shown.files.page.empty())
-        args_.shown.files.page = "serve.html";
+    if (args_.command == Command::SERVE) finish_serve();
     if (args_.command == Command::RUN && minimizing_->count() != 0 && args_.minimized_path.empty())
         args_.minimized_path = seed_ + ".seed";
     return finish_seeds();
+}
+
+void Parser::finish_serve() {
+    if (args_.shown.files.page.empty()) args_.shown.files.page = "serve.html";
+    if (!args_.serve.is_test) return;
+    if (app_.given_subcommand()->find_option("--port")->count() == 0) args_.serve.first_port = 0;
+    if (!args_.serve.first_kafka_port) args_.serve.first_kafka_port = 0;
 }
 
 Result<void> Parser::finish_run() {

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
-"""`tools/cluster --kafka` and `mortarmq cluster init --kafka` make clusters that kcat can use. usage: setup_test.py BIN [TEST...]"""
+"""`tools/cluster --kafka` and `mortarmq cluster init --kafka` make clusters that Kafka clients can use. usage: setup_test.py BIN [TEST...]"""
 
 import json
 import re
+import shlex
 import socket
 import sys
 from pathlib import Path
 
+import install_clients
 from kafka_case import BIN, KafkaCase, main
 
 HERE = Path(__file__).resolve().parent
@@ -41,6 +43,13 @@ class Setup(KafkaCase):
         native = re.search(r"mortarmq (--addr .*) topics list", steps)[1]
         self.run_program("bash", "-c", f'"$0" {native} --connect-timeout 60 topics create orders', BIN / "mortarmq")
         self.check_round_trip(re.search(r"(kcat .*) -L", steps)[1])
+        client = self.root / "made/client"
+        self.assertEqual([path.stat().st_mode & 0o777 for path in client.glob("*.properties")], [0o600, 0o600])
+        self.run_program("kcat", "-F", client / "librdkafka.properties", "-L", says='topic "orders"')
+        (client / "ca.pem").unlink()  # Java's file needs no other
+        java = install_clients.java(self.installed(install_clients.tools_class_path))
+        arguments = shlex.split(re.search(r"kafka-topics.sh (.*)", steps)[1])
+        self.assertIn("orders", self.run_program(*java, "org.apache.kafka.tools.TopicCommand", *arguments).split())
 
     def test_cluster_init_advertises_the_hosts_and_checks_the_ports(self):
         self.init("a", "b", "a:7192", code=2, says="overlapping ports")

@@ -26,6 +26,8 @@ constexpr mode_t SECRET_MODE = 0600;
 constexpr mode_t PUBLIC_MODE = 0644;
 constexpr const char* AUTHORITY_KEY_PATH = "ca/ca.key";
 constexpr const char* AUTHORITY_CERTIFICATE_PATH = "ca/ca.pem";
+constexpr const char* JAVA_PROPERTIES_PATH = "client/kafka.properties";
+constexpr const char* LIBRDKAFKA_PROPERTIES_PATH = "client/librdkafka.properties";
 
 // Apple's systems refuse more than 825 days, and a certificate is backdated by one.
 constexpr std::uint32_t APPLE_CERTIFICATE_DAYS_MAX = 824;
@@ -75,6 +77,47 @@ std::vector<std::string> certified_hosts(const ClusterHost& node) {
     return hosts;
 }
 
+std::string joined_addresses(const ClusterHosts& hosts, NodePort port) {
+    std::vector<std::string> addresses;
+    for (const ClusterHost& host : hosts)
+        addresses.push_back(host.address(port));
+    return fmt::format("{}", fmt::join(addresses, ","));
+}
+
+std::string common_kafka_properties(const ClusterHosts& hosts) {
+    return fmt::format(
+        "bootstrap.servers={}\n"
+        "security.protocol=SASL_SSL\n"
+        "sasl.mechanism=PLAIN\n",
+        joined_addresses(hosts, NodePort::KAFKA));
+}
+
+// It contains the authority, so it works wherever it is copied.
+std::string java_properties(const ClusterHosts& hosts, const std::string& token,
+                            std::string ca_pem) {
+    std::ranges::replace(ca_pem, '\n', ' ');
+    return common_kafka_properties(hosts) +
+           fmt::format(
+               "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required "
+               "username=\"token\" password=\"{}\";\n"
+               "ssl.truststore.type=PEM\n"
+               "ssl.truststore.certificates={}\n",
+               token, ca_pem);
+}
+
+// librdkafka needs the line breaks of a certificate, which a value in this file cannot have.
+std::string librdkafka_properties(const ClusterHosts& hosts, const std::string& token,
+                                  const std::filesystem::path& root) {
+    std::error_code ignored;  // without a working directory, no file can be written either
+    const std::string ca_path = std::filesystem::absolute(root / "client/ca.pem", ignored);
+    return common_kafka_properties(hosts) + fmt::format(
+                                                "sasl.username=token\n"
+                                                "sasl.password={}\n"
+                                                "# Change this path if you move ca.pem.\n"
+                                                "ssl.ca.location={}\n",
+                                                token, displayable(ca_path));
+}
+
 // Returns a row for each node.
 Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
                                              const ClusterHosts& hosts) {
@@ -91,6 +134,11 @@ Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
                                       {AUTHORITY_CERTIFICATE_PATH, ca_pem, PUBLIC_MODE},
                                       {"client/ca.pem", ca_pem, PUBLIC_MODE},
                                       {"client/token", token + "\n", SECRET_MODE}};
+    if (arguments.serves_kafka) {
+        files.push_back({JAVA_PROPERTIES_PATH, java_properties(hosts, token, ca_pem), SECRET_MODE});
+        files.push_back({LIBRDKAFKA_PROPERTIES_PATH,
+                         librdkafka_properties(hosts, token, arguments.directory), SECRET_MODE});
+    }
     nlohmann::ordered_json rows = nlohmann::ordered_json::array();
     for (std::size_t i = 0; i < hosts.size(); ++i) {
         const tls::Credentials node = MORTAR_TRY(
@@ -179,21 +227,14 @@ void print_start_steps(const std::filesystem::path& root, const ClusterHosts& ho
         "  mortarmq-setup-node ~/node[123]\n");
 }
 
-std::string shell_addresses(const ClusterHosts& hosts, NodePort port) {
-    std::vector<std::string> addresses;
-    for (const ClusterHost& host : hosts)
-        addresses.push_back(host.address(port));
-    return shell_word(fmt::format("{}", fmt::join(addresses, ",")));
-}
-
 void print_kafka_step(const std::filesystem::path& root, const ClusterHosts& hosts) {
     print_stderr(
-        "\nKafka clients use TLS, and SASL PLAIN with any user name and the token as the "
-        "password:\n"
-        "  kcat -b {} -X security.protocol=SASL_SSL -X ssl.ca.location={} -X sasl.mechanism=PLAIN "
-        "-X sasl.username=token -X sasl.password=\"$(cat {})\" -L\n",
-        shell_addresses(hosts, NodePort::KAFKA), shell_path(root / "client/ca.pem"),
-        shell_path(root / "client/token"));
+        "\nKafka clients find their settings, including the token, in a file for librdkafka or for "
+        "Java:\n"
+        "  kcat -b {0} -F {1} -L\n"
+        "  kafka-topics.sh --bootstrap-server {0} --command-config {2} --list\n",
+        shell_word(joined_addresses(hosts, NodePort::KAFKA)),
+        shell_path(root / LIBRDKAFKA_PROPERTIES_PATH), shell_path(root / JAVA_PROPERTIES_PATH));
 }
 
 void print_next_steps(const ClusterFiles& arguments, const ClusterHosts& hosts) {
@@ -202,7 +243,7 @@ void print_next_steps(const ClusterFiles& arguments, const ClusterHosts& hosts) 
     print_stderr(
         "\nWhen all three nodes run, connect:\n"
         "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n",
-        shell_addresses(hosts, NodePort::CLIENT), shell_path(root / "client/ca.pem"),
+        shell_word(joined_addresses(hosts, NodePort::CLIENT)), shell_path(root / "client/ca.pem"),
         shell_path(root / "client/token"));
     if (arguments.serves_kafka) print_kafka_step(root, hosts);
     print_stderr(

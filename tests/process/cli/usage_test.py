@@ -245,6 +245,9 @@ def spreadsheets(mq: Cli) -> None:
     ]:
         expect(published(mq, f"--csv {options}", content), plain)
     expect(published(mq, "--csv --skip-header", b"k,v\na,1", b"k,v\nb,2"), plain)
+    expect(mq.stderr, "published 2 messages\n")
+    for title in (b"Orders in March,\n,\n", b"Orders\nMarch\n"):
+        published(mq, "--csv --skip-header", title + b"k,v\na,1", says="row 1, which looks like a title; row 3 may be the header")
     expect(published(mq, "--csv", b'a,5" disk,"x,y"\n', says="row 1 has more than two cells"), [("a", '5" disk,"x,y"')])
     expect(published(mq, "--csv", b'"one, cell"\n', says="row 1 has no separator"), [("", "one, cell")])
     expect(published(mq, "--csv", b'a, "1"\n', says="row 1 has a space before a quoted cell"), [("a", ' "1"')])

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/text_input.h"
+#include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
 namespace {
@@ -21,6 +22,14 @@ std::size_t quoted_cell_end(std::string_view text, std::size_t begin) {
     while (quote != text.npos && text.substr(quote + 1).starts_with('"'))
         quote = text.find('"', quote + 2);
     return quote == text.npos ? quote : quote + 1;
+}
+
+bool is_filled_cell(std::string_view cell) {
+    return !trim_blanks(cell).empty() && cell != "\"\"";
+}
+
+bool looks_like_title(const std::vector<std::string_view>& cells) {
+    return std::none_of(cells.begin() + 1, cells.end(), is_filled_cell);
 }
 
 struct ScannedRow {
@@ -74,10 +83,9 @@ Result<void> CsvSplitter::split(std::string& text, bool is_end, std::vector<std:
         }
         ++row_count_;
         const std::string_view written = rest.substr(0, row.end);
-        const bool has_content = std::ranges::any_of(row.cells, [](std::string_view cell) {
-            return !trim_blanks(cell).empty() && cell != "\"\"";
-        });
+        const bool has_content = std::ranges::any_of(row.cells, is_filled_cell);
         const bool is_kept = MORTAR_TRY(is_data(written, has_content));
+        if (is_kept && title_row_ != 0) warn_of_title(row.cells);
         rows.emplace_back(is_kept ? written : std::string_view());
         follows_return_ = rest.substr(row.end).starts_with('\r');
         rest.remove_prefix(std::min(row.end + 1, rest.size()));
@@ -99,7 +107,17 @@ Result<bool> CsvSplitter::is_data(std::string_view row, bool has_content) {
                                    cell[other] == ';' ? "semicolon" : "tab",
                                    cell[other] == ';' ? ";" : "\\t"));
     }
+    if (options_.skips_header && looks_like_title(csv_cells(row, separator)))
+        title_row_ = row_count_;
     return !options_.skips_header;
+}
+
+void CsvSplitter::warn_of_title(const std::vector<std::string_view>& cells) {
+    if (looks_like_title(cells)) return;
+    print_stderr(
+        "warning: --skip-header left out row {}, which looks like a title; row {} may be the "
+        "header, and is published\n",
+        std::exchange(title_row_, 0), row_count_);
 }
 
 std::vector<std::string_view> csv_cells(std::string_view row, std::string_view separator) {

@@ -32,9 +32,12 @@ class CsvSplitter {
 
   private:
     Result<bool> is_data(std::string_view row, bool has_content);
+    void warn_of_title(const std::vector<std::string_view>& cells);
 
     CsvOptions options_;
     std::uint64_t row_count_ = 0;
+    // The row that was skipped as the header, if only its first cell is filled; 0 after the warning.
+    std::uint64_t title_row_ = 0;
     bool has_seen_content_ = false;
     bool follows_return_ = false;
 };

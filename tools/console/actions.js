@@ -1,7 +1,7 @@
 // What each action on a topic asks, shows for confirmation, and reports.
 import { alter, changedFields, messageCount, purge } from "./changes.js";
 import { actionDialog, reasonOf } from "./dialog.js";
-import { facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
+import { checkbox, facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
 import { unwrap } from "./message.js";
 import { replay } from "./replay.js";
 import { AGE_UNITS, SIZE_UNITS, exactUnit, holdText, many, number, policyText, size, visible } from "../../core/admin/page/text.js";
@@ -15,12 +15,6 @@ const EXCERPT_BYTES = 200;
 
 /** @param {string} text */
 const paragraph = (text) => make("p", "", text);
-
-/** @type {(name: string, label: string, isChecked?: boolean) => [HTMLInputElement, HTMLElement]} */
-function checkbox(name, label, isChecked = false) {
-  const box = Object.assign(input(name, "checkbox"), { checked: isChecked });
-  return [box, make("label", "check", box, label)];
-}
 
 // Empty means no limit, which is 0.
 /** @type {(name: string, label: string, value: number, units: [string, number][], usual: string) => [() => number, HTMLElement]} */

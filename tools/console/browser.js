@@ -1,27 +1,22 @@
-// The message browser: the form that says where to start, and the list of messages.
-import { replayDialog } from "./actions.js";
+// The message browser: the form that says where to start and what to search for, above the list of messages.
 import { Origin, nullOn } from "./cluster.js";
 import { failure } from "./dialog.js";
-import { button, field, hashOf, input, make, notice, row, select, table } from "../../core/admin/page/dom.js";
-import { causeOf, groupOf, messagePanel, unwrap } from "./message.js";
+import { field, hashOf, input, make, notice, select } from "../../core/admin/page/dom.js";
+import { filterFields, filterOf } from "./filter.js";
+import { MessageList } from "./message_list.js";
 import { Pager } from "./pager.js";
 import { startFields } from "./start.js";
-import { isDeadLetterTopic, many, moment, size } from "../../core/admin/page/text.js";
-import { excerpt, nullMark } from "./value.js";
-
-const EXCERPT_BYTES = 160;
-const ROW_COUNT_MAX = 1000;
+import { isDeadLetterTopic, many } from "../../core/admin/page/text.js";
 
 /** @typedef {import("./message.js").Source} Source */
-/** @typedef {import("./cluster.js").Peeked & { isSettled?: boolean }} Listed */
 
-/** @type {(source: Source, route: URLSearchParams) => Promise<import("./pager.js").Range[]>} */
+/** @type {(source: Source, route: URLSearchParams) => Promise<import("./cursor.js").Range[]>} */
 async function rangesOf({ cluster, topic }, route) {
   const [from, at, chosen] = [route.get("from"), Number(route.get("at")), route.get("partition")];
   const ranges = topic.partitions.filter(({ partition, isAvailable }) => (chosen ? `${partition}` === chosen : isAvailable));
   if (chosen && ranges.length === 0) throw new Error(`the topic has ${many(topic.partitions.length, "partition")}, numbered from 0`);
   if (!Number.isSafeInteger(at) || at < 0) throw new Error("the position must be a whole number");
-  /** @type {(starts: number[]) => import("./pager.js").Range[]} */
+  /** @type {(starts: number[]) => import("./cursor.js").Range[]} */
   const startingAt = (starts) => ranges.map((range, index) => ({ ...range, first: Math.max(range.first, starts[index] ?? 0) }));
   if (from === "sequence") return startingAt(ranges.map(() => at));
   if (from === "offset") return startingAt(ranges.map(() => at + 1));
@@ -39,85 +34,26 @@ function startForm({ topic }, route, refresh) {
   const start = startFields("Start at", ends, route);
   const indexes = topic.partitions.map(({ partition }) => /** @type {[string, string]} */ ([`${partition}`, `${partition}`]));
   const partition = select("partition", [["", "All"], ...indexes], route.get("partition") ?? "");
-  const form = make("form", "controls", field("Partition", partition), ...start.fields, Object.assign(input("", "submit", "Show"), { className: "primary" }));
+  const terms = filterFields(route);
+  const submit = Object.assign(input("", "submit"), { className: "primary" });
+  const form = make("form", "controls", make("h2", "", "Messages"), field("Partition", partition), ...start.fields, make("div", "terms", ...terms.fields, submit));
+  const nameSubmit = () => { submit.value = Object.keys(terms.read()).length ? "Search" : "Show"; };
+  form.addEventListener("input", nameSubmit, { capture: true });
+  nameSubmit();
   form.onsubmit = (event) => {
     event.preventDefault();
     const { from, at } = start.read();
-    const hash = hashOf({ topic: topic.name, partition: partition.value, from, ...(at === null ? {} : { at: `${at}` }) });
+    const hash = hashOf({ topic: topic.name, partition: partition.value, from, ...(at === null ? {} : { at: `${at}` }), ...terms.read() });
     if (hash === location.hash) refresh();
     else location.hash = hash;
   };
   return form;
 }
 
-/** @type {(source: Source, message: Listed) => HTMLElement} */
-function opener(source, message) {
-  const detail = make("tr", "detail");
-  const toggle = button(message.kafka ? `${message.partition}, offset ${message.sequence - 1}` : `${message.partition}:${message.sequence}`, async () => {
-    const line = /** @type {HTMLTableRowElement} */ (toggle.closest("tr"));
-    toggle.ariaExpanded = String(!detail.isConnected);
-    if (detail.isConnected) return detail.remove();
-    const cell = Object.assign(make("td", "", make("p", "", "Loading…")), { colSpan: line.cells.length });
-    detail.replaceChildren(cell);
-    line.after(detail);
-    cell.replaceChildren(await messagePanel(source, message).catch((error) => failure("The message cannot be shown", error)));
-  }, message.kafka ? "offset" : "");
-  toggle.ariaExpanded = "false";
-  return toggle;
-}
-
-/** @type {(source: Source, message: Listed) => Node | string} */
-function replayControl(source, message) {
-  if (message.isSettled) return make("span", "soft", "settled");
-  const control = button("Replay", () => replayDialog(source, message, () => control.replaceWith(make("span", "soft", "settled"))));
-  return control;
-}
-
-/** @type {(source: Source) => import("../../core/admin/page/dom.js").Column<Listed>[]} */
-function columnsOf(source) {
-  /** @param {Listed} message */
-  const contentOf = (message) => unwrap(source.topic.name, message);
-  /** @type {import("../../core/admin/page/dom.js").Column<Listed>[]} */
-  const common = [
-    ["Position", "name", (message) => opener(source, message)],
-    ["Published", "word moment", (message) => moment(message.timestampMs ?? 0)],
-    ["Key", "word key", ({ key, kafka }) => (kafka?.key === null ? nullMark() : excerpt(key, EXCERPT_BYTES))],
-    ["Value", "word excerpt", (message) => (message.kafka?.isTombstone ? nullMark() : excerpt(contentOf(message).value, EXCERPT_BYTES, contentOf(message).wholeBytes))],
-  ];
-  if (!isDeadLetterTopic(source.topic.name)) return [...common, ["Size", "number", (message) => size(message.valueBytes)]];
-  return [...common,
-    ["Cause", "word cause", (message) => make("span", "", ...contentOf(message).deaths.slice(-1).flatMap((death) => [`${causeOf(death)} in `, groupOf(source, death)]))],
-    ["State", "number", (message) => replayControl(source, message)]];
-}
-
 /** @type {(source: Source, route: URLSearchParams) => Promise<HTMLElement>} */
 async function messageList(source, route) {
-  const { cluster, topic } = source;
-  const pager = new Pager(cluster, topic, await rangesOf(source, route), route.get("from") === "newest");
-  const columns = columnsOf(source);
-  const list = table(columns, [], "rows messages");
-  const note = make("div");
-  const more = button("Show more", load, "more");
-  let count = 0;
-  async function load() {
-    more.disabled = true;
-    /** @type {Listed[]} */
-    const page = [];
-    const error = await pager.next(page).then(() => null, (thrown) => thrown);
-    // Without the state a letter can still be shown. A replay checks it again.
-    const settled = isDeadLetterTopic(topic.name) && page.length ? await cluster.areLettersSettled(topic.name, page).catch(() => []) : [];
-    list.tBodies[0].append(...page.map((message, index) => row(columns, { ...message, isSettled: settled[index] })));
-    count += page.length;
-    const isFull = count >= ROW_COUNT_MAX && pager.hasMore;
-    const remarks = [count ? `${many(count, "message")} shown.` : "No messages here.", pager.hasMissed ? "Retention has removed some meanwhile." : "",
-      isFull ? "Start at a sequence or a time to see others." : ""];
-    note.replaceChildren(error ? failure("Messages cannot be read", error) : make("p", "none", remarks.join(" ")));
-    list.hidden = count === 0;
-    more.hidden = isFull || !pager.hasMore || error?.name === "NOT_AUTHORIZED";
-    more.disabled = false;
-  }
-  await load();
-  return make("div", "", list, note, more);
+  const filter = filterOf(source.topic.name, route);
+  return new MessageList(source, new Pager(source, await rangesOf(source, route), route.get("from") === "newest", filter)).element;
 }
 
 /** @type {(source: Source, route: URLSearchParams, refresh: () => void) => HTMLElement} */
@@ -126,6 +62,6 @@ export function browser(source, route, refresh) {
   const closed = source.topic.partitions.filter(({ isAvailable }) => !isAvailable).length;
   const list = make("p", "none", "Loading…");
   messageList(source, route).catch((error) => failure("Messages cannot be read", error)).then((loaded) => list.replaceWith(loaded));
-  return make("section", "", make("div", "top", make("h2", "", "Messages"), make("span"), startForm(source, route, refresh)),
+  return make("section", "", make("div", "top", startForm(source, route, refresh)),
     closed ? notice("warn", `${many(closed, "partition")} cannot be read at the moment`, "Their messages are left out.") : "", list);
 }

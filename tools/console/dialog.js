@@ -4,7 +4,13 @@ import { button, make, notice } from "../../core/admin/page/dom.js";
 import { capital, visible } from "../../core/admin/page/text.js";
 
 /** @typedef {import("../../core/admin/page/dom.js").Content} Content */
-/** @typedef {{ summary: Content[], verb: string, run: () => Promise<HTMLElement> }} Plan `run` returns a notice of the outcome */
+/**
+ * @typedef {object} Plan
+ * @property {Content[]} summary
+ * @property {string} verb
+ * @property {() => Promise<HTMLElement>} run returns a notice of the outcome
+ * @property {boolean} [isRepeatable] the broker recognizes a second run
+ */
 
 /** @param {unknown} error */
 export const reasonOf = (error) => `${capital(visible(messageOf(error))).replace(/\.$/, "")}${error instanceof MortarError ? ` (${error.name})` : ""}.`;
@@ -12,11 +18,11 @@ export const reasonOf = (error) => `${capital(visible(messageOf(error))).replace
 /** @type {(title: string, error: unknown) => HTMLElement} */
 export const failure = (title, error) => notice("bad", title, reasonOf(error));
 
-// Only an error that proves it may say that nothing was changed.
-/** @param {unknown} error */
-function failedOutcome(error) {
-  if (error instanceof MortarError && error.outcome !== "unknown") return failure("Nothing was changed", error);
-  return notice("warn", "The outcome is unknown", "The cluster may or may not have done it. Check the current state before you try again.", reasonOf(error));
+/** @type {(plan: Plan, error: unknown) => HTMLElement} */
+function unknownOutcome({ isRepeatable }, error) {
+  const advice = isRepeatable ? "Try again here, so that it can recognize the repetition. If you close this and start over, it may be done twice."
+    : "Check the current state before you try again.";
+  return notice("warn", "The outcome is unknown", `The cluster may or may not have done it. ${advice}`, reasonOf(error));
 }
 
 /**
@@ -31,6 +37,7 @@ export function actionDialog(title, fields, review, onClosed = () => {}) {
   const close = () => dialog.close();
   let isRunning = false;
   let wasRun = false;
+  let mayBeDone = false;
 
   // The last button acts, so the focus starts at the first.
   /** @type {(content: Content[], ...buttons: HTMLButtonElement[]) => void} */
@@ -58,7 +65,7 @@ export function actionDialog(title, fields, review, onClosed = () => {}) {
       const back = fields.length ? button("Back", () => ask("")) : button("Cancel", close);
       // The second click of a double click on Review must not confirm.
       const confirm = make("button", "danger", plan.verb);
-      confirm.onclick = (event) => event.detail > 1 || run(plan);
+      confirm.onclick = (event) => event.detail > 1 || !confirm.isConnected || run(plan);
       show(plan.summary, back, confirm);
     } catch (error) {
       ask(failure("This cannot be done", error));
@@ -67,12 +74,19 @@ export function actionDialog(title, fields, review, onClosed = () => {}) {
 
   /** @param {Plan} plan */
   async function run(plan) {
-    if (wasRun) return;
+    if (isRunning) return;
     isRunning = wasRun = true;
     show([make("p", "none", "Working… If the leader changes, this continues on the new one.")]);
-    const outcome = await plan.run().catch(failedOutcome);
+    await plan.run().then((outcome) => show([outcome], button("Close", close)), (error) => showFailure(plan, error));
     isRunning = false;
-    show([outcome], button("Close", close));
+  }
+
+  // Only errors that prove it for every attempt may say that nothing was changed.
+  /** @type {(plan: Plan, error: unknown) => void} */
+  function showFailure(plan, error) {
+    mayBeDone ||= !(error instanceof MortarError) || error.outcome === "unknown";
+    if (mayBeDone) show([unknownOutcome(plan, error)], button("Close", close), ...(plan.isRepeatable ? [button("Try again", () => run(plan), "primary")] : []));
+    else show([failure("Nothing was changed", error)], button("Close", close), ...(fields.length ? [button("Back", () => ask(""))] : []));
   }
 
   dialog.onclose = () => {

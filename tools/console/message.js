@@ -12,6 +12,7 @@ const HEADERS_SHOWN_MAX = 100;
 const FIELD_BYTES_MAX = 1024;
 
 /** @typedef {import("./cluster.js").Peeked} Peeked */
+/** @typedef {import("./kafka_record.js").Header} Header */
 /** @typedef {import("../js/mortarmq.js").DeadLetter["deaths"][number]} Death */
 /** @typedef {{ cluster: import("./cluster.js").Cluster, topic: import("./cluster.js").Topic, groupNames: Map<number, string> }} Source */
 
@@ -21,6 +22,13 @@ export function unwrap(topic, message) {
   const { value, deaths } = isDeadLetterTopic(topic) ? decodeDeadLetter(message.value) : { value: message.value, deaths: [] };
   return { value, deaths, wholeBytes: message.valueBytes - (message.value.length - value.length) };
 }
+
+// The key and the headers as their producer wrote them.
+/** @param {Peeked} message */
+export const keyOf = ({ key, kafka }) => (kafka ? kafka.key : key.length ? key : null);
+
+/** @type {(message: Peeked) => Header[]} */
+export const headersOf = ({ headers, kafka }) => kafka?.headers ?? [...new MessageHeaders(headers)];
 
 /** @param {Death} death */
 export const causeOf = ({ reason, failures }) => (reason === "rejected" ? "rejected" : `failed ${many(failures, "time")}`);
@@ -37,6 +45,7 @@ async function readValue({ cluster, topic }, message, bytesMax) {
   if (message.value.length === message.valueBytes) return unwrap(topic.name, message);
   const envelopeBytes = message.valueBytes - unwrap(topic.name, message).wholeBytes;
   const [longer] = await cluster.peek(topic.id, message, 1, envelopeBytes + bytesMax);
+  if (longer?.sequence !== message.sequence) throw new Error("the message has been removed");
   return unwrap(topic.name, longer);
 }
 
@@ -72,19 +81,22 @@ async function valuePanel(source, message) {
   return make("div", "value", make("div", "top", make("h3", "", "Value"), make("span", "", extent), make("div", "tabs", ...tabs), save), box);
 }
 
+/** @param {Header[]} headers */
+export function headerList(headers) {
+  const pairs = headers.slice(0, HEADERS_SHOWN_MAX).flatMap(([name, value]) => [make("dt", "", plainText(name)), make("dd", "", value ? excerpt(value, FIELD_BYTES_MAX) : nullMark())]);
+  return make("div", "", headers.length ? make("dl", "headers", ...pairs) : make("p", "", "None"),
+    headers.length > HEADERS_SHOWN_MAX ? make("p", "", `And ${number(headers.length - HEADERS_SHOWN_MAX)} more.`) : "");
+}
+
 /** @param {Peeked} message */
 function propertiesPanel(message) {
   const { kafka } = message;
-  const key = kafka ? kafka.key : message.key.length ? message.key : null;
-  /** @type {import("./kafka_record.js").Header[]} */
-  const headers = kafka?.headers ?? [...new MessageHeaders(message.headers)];
-  const pairs = headers.slice(0, HEADERS_SHOWN_MAX).flatMap(([name, value]) => [make("dt", "", plainText(name)), make("dd", "", value ? excerpt(value, FIELD_BYTES_MAX) : nullMark())]);
+  const key = keyOf(message);
   return make("div", "properties",
     ...(kafka ? [make("h3", "", "Producer's timestamp"), make("p", "", kafka.timestampMs < 0 ? "None" : `${moment(kafka.timestampMs)} (${kafka.timestampMs})`),
       make("h3", "", "Native sequence"), make("p", "", `${message.sequence}`)] : []),
     make("h3", "", "Key"), make("p", "", !key ? "None" : key.length ? excerpt(key, FIELD_BYTES_MAX) : "Empty"),
-    make("h3", "", "Headers"), headers.length ? make("dl", "headers", ...pairs) : make("p", "", "None"),
-    make("p", "", headers.length > HEADERS_SHOWN_MAX ? `And ${number(headers.length - HEADERS_SHOWN_MAX)} more.` : ""),
+    make("h3", "", "Headers"), headerList(headersOf(message)),
     make("p", "", message.isReplayed ? "This message is the replay of a dead letter." : ""));
 }
 

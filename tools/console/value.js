@@ -31,6 +31,15 @@ export function isJson(text) {
 /** @param {Uint8Array} bytes */
 const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 
+// Reads what `hex` writes. Spaces between the bytes are optional.
+/** @type {(what: string, text: string) => Uint8Array} */
+export function parseHex(what, text) {
+  const groups = text.split(/\s+/);
+  if (groups.some((group) => group.length % 2 || /[^0-9a-f]/i.test(group))) throw new Error(`${what} must be pairs of hex digits, such as 00 ff 1a`);
+  const digits = groups.join("");
+  return Uint8Array.from({ length: digits.length / 2 }, (_, index) => parseInt(digits.slice(2 * index, 2 * index + 2), 16));
+}
+
 /** @param {string} text */
 export function plainText(text) {
   const fragment = new DocumentFragment();
@@ -48,6 +57,13 @@ export function excerpt(bytes, bytesMax, wholeBytes = bytes.length) {
   const text = textOf(shown, isPartial);
   const content = text === null ? [make("mark", "", "hex"), ` ${hex(shown)}`] : [plainText(text.replaceAll("\n", "↵"))];
   return make("code", "", ...content, isPartial ? "…" : "");
+}
+
+// A match between the text before and after it, on one line. Control characters are dots, or they would push it out of sight.
+/** @param {string[]} parts */
+export function highlighted(parts) {
+  const [before, match, after] = parts.map((part) => plainText(part.replaceAll("\n", "↵").replace(/[\p{Cc}\ufffd]/gu, "·")));
+  return make("code", "", before, make("strong", "match", match), after);
 }
 
 // Indents the tokens as they were written: parsing would round large numbers, and drop or reorder keys.

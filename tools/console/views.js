@@ -4,6 +4,7 @@ import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
 import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
 import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
+import { publishDialog } from "./publish_dialog.js";
 import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
 import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "../../core/admin/page/text.js";
 
@@ -69,7 +70,7 @@ export async function topicView(cluster, route, refresh) {
   const isLetters = isDeadLetterTopic(name);
   const held = hold && holdText(hold.reason, hold.group, topic.retention.dropsUnsettled);
   return [
-    heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh),
+    heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh), isLetters ? "" : button("Publish…", () => publishDialog(cluster, topic, refresh)),
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),
     facts([
       ["Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],

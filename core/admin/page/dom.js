@@ -35,6 +35,12 @@ export function select(name, choices, chosen = "") {
 /** @type {(label: string, ...controls: Content[]) => HTMLLabelElement} */
 export const field = (label, ...controls) => make("label", "field", make("span", "", label), make("span", "", ...controls));
 
+/** @type {(name: string, label: string, isChecked?: boolean) => [HTMLInputElement, HTMLElement]} */
+export function checkbox(name, label, isChecked = false) {
+  const box = Object.assign(input(name, "checkbox"), { checked: isChecked });
+  return [box, make("label", "check", box, label)];
+}
+
 /** @param {[string, Content][]} pairs */
 export const facts = (pairs) => make("dl", "facts", ...pairs.map(([name, value]) => make("div", "", make("dt", "", name), make("dd", "", value))));
 

@@ -25,6 +25,7 @@ EVIL = "<img/src=x/onerror=document.title=1//"
 MARKUP = "</td></script><script>document.title=1</script><img src=x onerror=\"document.title=1\">\x1b[2J\u202e"
 DECLARE, PUB, ACK, SUB, SEEK = 2, 3, 5, 4, 20
 # Loses one request, or its response, and every frame after it. No socket opens until `trap.isHolding` is cleared.
+# `trap.skipped` requests of that kind pass first.
 TRAP = """
 window.trap = {};
 window.WebSocket = class extends WebSocket {
@@ -41,7 +42,8 @@ window.WebSocket = class extends WebSocket {
   send(frame) {
     if (this.isCut) return;
     const isLookup = frame[4] === 2 && frame.length < 30;
-    if (frame[4] === trap.op && !isLookup) {
+    if (frame[4] === trap.op && !isLookup && !(trap.skipped-- > 0)) {
+      trap.socket = this;
       [this.isCut, this.lostOp, trap.op, trap.isHolding] = [true, trap.op, null, true];
       if (trap.loses === "request") return void (trap.hasSprung = true);
     }

@@ -1,0 +1,107 @@
+// What publishing a message asks, shows for confirmation, and reports.
+import { encodeText } from "../js/src/bytes.js";
+import { encodeHeaders } from "../js/src/headers.js";
+import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../js/src/protocol.js";
+import { actionDialog } from "./dialog.js";
+import { facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
+import { headerList } from "./message.js";
+import { PARTITIONERS } from "./partitioners.js";
+import { preparePublish } from "./publish.js";
+import { number, size, visible } from "../../core/admin/page/text.js";
+import { excerpt, nullMark, parseHex } from "./value.js";
+
+const EXCERPT_BYTES = 300;
+/** @type {[string, string][]} */
+const TYPED_FORMS = [["text", "Text"], ["hex", "Hex"]];
+
+/** @typedef {import("./cluster.js").Topic} Topic */
+
+/** @type {(name: string, rows: number, placeholder?: string) => HTMLTextAreaElement} */
+const textArea = (name, rows, placeholder = "") => Object.assign(make("textarea"), { name, rows, placeholder, spellcheck: false });
+
+/** @type {(what: string, bytes: number, bytesMax: number) => void} */
+function checkSize(what, bytes, bytesMax) {
+  if (bytes > bytesMax) throw new Error(`${what} has ${number(bytes)} bytes; the limit is ${number(bytesMax)}`);
+}
+
+/** @type {(what: string, text: string, form: string, bytesMax: number) => Uint8Array} */
+function typedBytes(what, text, form, bytesMax) {
+  const bytes = form === "hex" ? parseHex(what, text) : encodeText(text);
+  checkSize(what, bytes.length, bytesMax);
+  return bytes;
+}
+
+/** @returns {[() => Uint8Array, HTMLElement]} */
+function keyField() {
+  const text = Object.assign(input("key", "text"), { placeholder: "none", spellcheck: false, autocomplete: "off" });
+  const form = Object.assign(select("key_form", TYPED_FORMS), { ariaLabel: "Form of the key" });
+  return [() => typedBytes("the key", text.value, form.value, KEY_BYTES_MAX), field("Key", text, form)];
+}
+
+/** @returns {[() => Promise<Uint8Array | null>, HTMLElement]} */
+function valueField() {
+  const text = Object.assign(textArea("value", 7), { ariaLabel: "Value" });
+  const chooser = Object.assign(input("file", "file"), { ariaLabel: "File with the value", hidden: true });
+  const form = select("value_form", [...TYPED_FORMS, ["file", "File"], ["null", "Null (a Kafka tombstone)"]]);
+  form.onchange = () => {
+    text.hidden = form.selectedIndex >= TYPED_FORMS.length;
+    chooser.hidden = form.value !== "file";
+  };
+  async function read() {
+    if (form.value === "null") return null;
+    if (form.value !== "file") return typedBytes("the value", text.value, form.value, VALUE_BYTES_MAX);
+    const file = chooser.files?.[0];
+    if (!file) throw new Error("choose the file that has the value");
+    checkSize("the file", file.size, VALUE_BYTES_MAX);
+    return new Uint8Array(await file.arrayBuffer());
+  }
+  return [read, make("div", "", field("Value", form), text, chooser)];
+}
+
+/** @type {(text: string) => [string, Uint8Array][]} */
+const parseHeaders = (text) => text.split("\n").filter((line) => line.trim()).map((line, index) => {
+  const at = line.indexOf("=");
+  if (at < 0) throw new Error(`header ${index + 1} must have the form name=value`);
+  return [line.slice(0, at), encodeText(line.slice(at + 1))];
+});
+
+/** @type {(topic: Topic, choice: string, key: Uint8Array) => [partition: number, reason: string]} */
+function choosePartition({ partitions }, choice, key) {
+  const partitioner = PARTITIONERS.get(choice);
+  if (!partitioner) return [Number(choice), ""];
+  if (partitions.length === 1) return [0, ""];
+  if (key.length) return [partitioner.hash(key) % partitions.length, `, by key as in ${partitioner.clients}`];
+  const available = partitions.filter(({ isAvailable }) => isAvailable);
+  if (available.length === 0) throw new Error("no partition is available at the moment");
+  return [available[Math.floor(Math.random() * available.length)].partition, ", at random"];
+}
+
+/** @type {(cluster: import("./cluster.js").Cluster, topic: Topic, refresh: () => void) => void} */
+export function publishDialog(cluster, topic, refresh) {
+  const [readKey, keyControls] = keyField();
+  const [readValue, valueControls] = valueField();
+  const headerLines = textArea("headers", 2, "name=value, one on each line");
+  const choice = select("partition", /** @type {[string, string][]} */ ([
+    ...[...PARTITIONERS].map(([name, { clients }]) => [name, `By key, as in ${clients}`]), ...topic.partitions.map(({ partition }) => [`${partition}`, `${partition}`])]));
+  const fields = make("div", "publish", keyControls, valueControls, field("Headers", headerLines), field("Partition", choice));
+  actionDialog(`Publish to ${visible(topic.name)}`, [fields], async () => {
+    const [key, value, headers] = [readKey(), await readValue(), parseHeaders(headerLines.value)];
+    // The topic may have gained partitions since it was shown.
+    const current = await cluster.describeTopic(topic.name);
+    const [partition, reason] = choosePartition(current, choice.value, key);
+    const send = preparePublish(cluster, current, { partition, key, value, headers: encodeHeaders(headers) });
+    return {
+      verb: "Publish",
+      isRepeatable: true,
+      summary: [
+        make("div", "publish", facts([["Key", key.length ? excerpt(key, EXCERPT_BYTES) : "None"],
+          value ? [`Value, ${size(value.length)}`, excerpt(value, EXCERPT_BYTES)] : ["Value", nullMark()],
+          ["Headers", headerList(headers)], ["Partition", `${partition}${reason}`]])),
+        make("p", "", "Every group of the topic receives it. It cannot be taken back.")],
+      async run() {
+        const { sequence } = await send();
+        return notice("good", "The message was published", `It is message ${partition}:${sequence}, at Kafka offset ${sequence - 1}.`);
+      },
+    };
+  }, refresh);
+}

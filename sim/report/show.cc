@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <memory>
+#include <set>
 
 #include "sim/report/page.h"
 #include "sim/trace/explain.h"
@@ -14,6 +15,8 @@ namespace {
 
 // Stands once in sim/report/page.html.
 constexpr std::string_view PLACE_OF_LINES = "<!-- the lines of the trace -->";
+// For so many ranges of unacknowledged records, a page keeps the frames of the first record.
+constexpr std::size_t FOLLOWED_RANGES_MAX = 100;
 
 Result<void> write_text(const std::string& path, const std::string& text) {
     const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "wb"),
@@ -40,7 +43,13 @@ Trace newest(const Trace& trace, std::size_t messages_max) {
         std::count_if(trace.events.begin(), trace.events.end(), is_message));
     if (count <= messages_max) return trace;
     std::vector<LogSpan> subjects;
+    std::set<std::int64_t> requests_us;
     for (const TraceEvent& event : trace.events) {
+        if (event.what == "unacknowledged" && subjects.size() < FOLLOWED_RANGES_MAX) {
+            const LogSpan& range = event.logs.front();
+            subjects.push_back({range.log, range.first, range.first});
+            requests_us.insert(event.at_us);
+        }
         if (event.kind != TraceKind::VIOLATION) continue;
         subjects.insert(subjects.end(), event.logs.begin(), event.logs.end());
     }
@@ -56,7 +65,7 @@ Trace newest(const Trace& trace, std::size_t messages_max) {
         if (is_message(event) && left_out > 0) {
             --left_out;
             rest.head.messages_from_us = event.at_us;
-            if (!is_of_subject(event)) continue;
+            if (!is_of_subject(event) && !requests_us.contains(event.at_us)) continue;
         }
         rest.add(event);
     }

@@ -22,6 +22,7 @@ struct Gateway::Relay {
     int descriptor;  // owned by the socket
     realsim::Socket socket;
     std::unique_ptr<Conn> conn;
+    bool is_client_gone = false;
     std::array<std::byte, RELAY_BUFFER_BYTES> to_broker{};
     std::array<std::byte, RELAY_BUFFER_BYTES> to_client{};
 };
@@ -61,7 +62,7 @@ void Gateway::connect(Fiber& fiber, const std::shared_ptr<Relay>& relay,
     if (!conn.ok()) return;
     relay->conn = std::move(*conn);
     node_.scheduler().spawn("gateway.to_client",
-                            [relay](Fiber& other) { carry_to_client(other, *relay); });
+                            [this, relay](Fiber& other) { carry_to_client(other, *relay); });
     carry_to_broker(fiber, *relay);
 }
 
@@ -69,7 +70,8 @@ void Gateway::carry_to_broker(Fiber& fiber, Relay& relay) {
     while (true) {
         const Result<std::size_t> count = relay.socket.read(fiber, relay.to_broker);
         if (!count.ok()) return relay.conn->close();
-        if (*count == 0) return relay.conn->shutdown_write();
+        relay.is_client_gone = *count == 0;
+        if (relay.is_client_gone) return relay.conn->shutdown_write();
         received_bytes_ += *count;
         const ByteSpan bytes = ByteSpan(relay.to_broker).first(*count);
         if (!relay.conn->write(fiber, std::span(&bytes, 1), NEVER).ok()) return;
@@ -80,6 +82,8 @@ void Gateway::carry_to_client(Fiber& fiber, Relay& relay) {
     while (true) {
         const Result<std::size_t> count = relay.conn->read(fiber, relay.to_client, NEVER);
         if (count.ok() && *count == 0) return relay.socket.end_writing();
+        if (count.ok() && relay.is_client_gone)
+            late_reads_us_.insert((node_.world().now() - MonoTime{}).to_us());
         if (!count.ok() || !relay.socket.write(fiber, ByteSpan(relay.to_client).first(*count)).ok())
             break;
     }

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -36,19 +37,23 @@ class Gateway {
     // Closes the ports and all connections. Must be called outside any fiber.
     void close();
     std::uint64_t received_bytes() const { return received_bytes_; }
+    const std::string& node_name() const { return node_.name(); }
+    // Whether bytes that were read from a broker at this simulated time were for a client that had closed its socket.
+    bool was_client_gone(std::int64_t read_us) const { return late_reads_us_.contains(read_us); }
 
   private:
     struct Relay;
 
     void connect(Fiber& fiber, const std::shared_ptr<Relay>& relay, const std::string& broker);
     void carry_to_broker(Fiber& fiber, Relay& relay);
-    static void carry_to_client(Fiber& fiber, Relay& relay);
+    void carry_to_client(Fiber& fiber, Relay& relay);
 
     SimNode& node_;
     // Each port, with the simulated address to which it leads.
     std::vector<std::pair<ListeningSocket*, std::string>> routes_;
     realsim::Poller poller_;
     std::uint64_t received_bytes_ = 0;
+    std::set<std::int64_t> late_reads_us_;
 };
 
 }  // namespace mortar::sim

@@ -9,6 +9,7 @@
 
 #include "sim/base/phases.h"
 #include "sim/serve/checker_allowances.h"
+#include "sim/serve/unacknowledged.h"
 #include "sim/state/run_state.h"
 
 namespace mortar::sim {
@@ -37,6 +38,8 @@ class OutsideClients : public Clients, private EventTarget {
         const Duration wall = real_time<std::chrono::system_clock>() - SETUP;
         state.world.set_wall_start_unix_ms(static_cast<std::uint64_t>(wall.to_ms()));
         state.checkers.insert(state.checkers.begin(), std::make_unique<CheckerAllowances>(state));
+        if (state.options.trace != nullptr)
+            state.checkers.push_back(make_unacknowledged_finder(state, gateway_));
         // Leader hints and Kafka's metadata name these addresses.
         for (const auto& broker : state.brokers) {
             broker->configure = [&ports, options, index = broker->index()](BrokerOptions& node) {

@@ -2,6 +2,8 @@
 add_test(NAME process.sim_arguments COMMAND ${PROCESS_DIR}/sim/sim_arguments_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.page COMMAND ${PROCESS_DIR}/sim/page_test.sh $<TARGET_FILE:sim>)
 set_tests_properties(process.page PROPERTIES TIMEOUT 300)
+add_test(NAME process.sim_serve_page COMMAND python3 -B ${PROCESS_DIR}/sim/serve_page_test.py $<TARGET_FILE:sim>)
+set_tests_properties(process.sim_serve_page PROPERTIES TIMEOUT 900 LABELS full)
 add_test(NAME process.sweep COMMAND ${PROCESS_DIR}/sim/sweep_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.sim_handler COMMAND ${PROCESS_DIR}/sim/handler_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.sim_serve COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 1 kill,power,partition 6s)

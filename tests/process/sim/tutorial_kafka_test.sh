@@ -32,5 +32,8 @@ follow 0 0 '^3000 records, 0 payments'
 follow 1 1 ' [1-9][0-9]* payments stored more than once'
 [ "$(sort -u stored | wc -l)" -eq 3000 ] || fail "payments are lost"
 grep -q '"message":"Kafka Produce"' serve.html || fail "the timeline does not show the client"
+listed=$(grep -oE '[0-9]+ stored again' serve.html | awk '{ sum += $1 } END { print sum + 0 }')
+[ "$listed" -eq $(($(wc -l <stored) - 3000)) ] || fail "the timeline lists $listed duplicates"
 bash -c "${commands[2]}" || fail "the fix"
 follow 3 0 '^3000 records, 0 payments'
+! grep -q '"what":"unacknowledged"' serve.html || fail "the timeline lists records of an idempotent producer"

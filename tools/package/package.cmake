@@ -36,3 +36,7 @@ set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${MORTAR_SERVICE_FILES}/postinst ${MORTAR_SERVICE_FILES}/prerm
   ${MORTAR_SERVICE_FILES}/postrm ${MORTAR_SERVICE_FILES}/conffiles)
 include(CPack)
+
+# The relocatable archive: `cmake --build build --target archive`.
+add_custom_target(archive COMMAND ${MORTAR_SERVICE_FILES}/archive $<TARGET_FILE_DIR:mortarmqd> ${CMAKE_BINARY_DIR}/package VERBATIM)
+add_dependencies(archive programs)

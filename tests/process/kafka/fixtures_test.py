@@ -1,0 +1,131 @@
+#!/usr/bin/env python3
+"""The pytest fixture, installed by pip outside the checkout, and the examples for JUnit and Go. usage: fixtures_test.py BIN [TEST...]"""
+
+import os
+import re
+import shutil
+import tempfile
+from pathlib import Path
+
+import install_clients
+from comparison.commands import call
+from kafka_case import BIN, KafkaCase, main
+
+SOURCE = Path(__file__).resolve().parents[3]
+PYTHON = "/usr/bin/python3"  # Debian's, which has pytest and setuptools
+PATH = f"{BIN}:{os.environ['PATH']}"
+GUIDE = "\n".join(re.findall(r"```python\n(.*?)```", (SOURCE / "docs/testing-applications.md").read_text(), re.DOTALL))
+
+FAILING = """
+import time, pytest
+
+@pytest.mark.mortarmq(faults="kill", seed=1)
+def test_faulty(mortarmq_broker):
+    while mortarmq_broker.is_injecting_faults():
+        time.sleep(0.1)
+    assert False
+
+def test_plain(mortarmq_broker):
+    assert False
+"""
+
+OPTIONS = """
+import concurrent.futures, pytest
+from mortarmq import Client
+from mortarmq.testing import Broker, BrokerFailure, FaultyCluster
+
+pytestmark = pytest.mark.mortarmq(partition_default_count=2)
+
+@pytest.mark.mortarmq(partition_default_count=3)
+def test_the_closest_marker_wins(mortarmq_broker):
+    with Client(mortarmq_broker.address) as client:
+        assert client.create_topic("t").partition_count == 3
+
+def test_it_outlives_its_thread_and_ignores_foreign_variables(monkeypatch):
+    monkeypatch.setenv("MORTARMQ_CLIENT_DIGESTS_FILE", "missing")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        broker = pool.submit(Broker).result()
+    with broker, Client(broker.address) as client:
+        assert client.list_topics() == []
+
+def test_a_dead_broker_is_reported():
+    with pytest.raises(BrokerFailure, match="exit code -9"), Broker() as broker:
+        broker._process.kill()
+
+def test_a_cluster_needs_no_timeline():
+    with FaultyCluster("none") as cluster:
+        assert cluster.bootstrap_servers.count(",") == 2
+
+def test_errors_name_the_cause(monkeypatch):
+    with pytest.raises(ValueError, match="no setting partitions"):
+        Broker(partitions=3)
+    with pytest.raises(ValueError, match="out of range"):
+        Broker(partition_default_count=0)
+    with pytest.raises(BrokerFailure, match="flood"):
+        FaultyCluster("flood")
+    monkeypatch.setenv("PATH", "")
+    with pytest.raises(BrokerFailure, match="not on PATH"):
+        Broker()
+"""
+
+WITHOUT_A_FAULT = """
+import pytest
+
+@pytest.mark.mortarmq(faults="none")
+def test_nothing(mortarmq_broker):
+    pass
+"""
+
+
+class Pytest(KafkaCase):
+    @classmethod
+    def setUpClass(cls):
+        work = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        cls.site = work / "site"
+        shutil.copytree(SOURCE / "tools/python", work / "source", ignore=shutil.ignore_patterns("build", "*.egg-info"))
+        call(PYTHON, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--target", cls.site, work / "source")
+
+    def pytest(self, source, *arguments, **expected):
+        (self.root / "test_application.py").write_text(source)
+        client = self.installed(install_clients.python_path, "confluent-kafka", install_clients.CONFLUENT_KAFKA_VERSION)
+        output = self.run_program("env", "-C", self.root, f"PATH={PATH}", f"PYTHONPATH={self.site}:{client}", f"TMPDIR={self.root}", PYTHON, "-m",
+                                  "pytest", "--strict-markers", *arguments, **expected)
+        self.assertEqual(list(self.root.glob("mortarmq-*")), [])
+        return output
+
+    def test_the_guide_passes(self):
+        self.pytest(GUIDE, "--mortarmq-seed=1", says="2 passed in")
+
+    def test_a_failure_shows_the_seed_the_faults_the_timeline_and_the_log(self):
+        output = self.pytest(FAILING, "--mortarmq-seed=7", code=1, says="2 failed in")
+        self.assertIn("--mortarmq-seed=7 repeats", output)
+        self.assertRegex(output, r"\d s  broker\d  kill")
+        self.assertIn("<html", Path(re.search(r"timeline: (.*)", output)[1]).read_text())
+        self.assertIn(" ready client=", output)
+
+    def test_options_and_errors(self):
+        self.pytest(OPTIONS, "-Werror", says="5 passed in")
+
+    def test_it_warns_if_no_fault_struck(self):
+        self.pytest(WITHOUT_A_FAULT, says="no fault struck with seed")
+
+
+class Examples(KafkaCase):
+    """Both download their dependencies."""
+
+    def run_example(self, name, *command):
+        shutil.copytree(install_clients.EXAMPLES / name, self.root / name, ignore=shutil.ignore_patterns("target"))
+        return call(*command, cwd=self.root / name, env={"PATH": PATH, "CGO_ENABLED": "0", "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1"})
+
+    def test_junit(self):
+        self.installed(install_clients.require, "mvn", "run tools/deps --test")
+        self.assertIn("Tests run: 1, Failures: 0, Errors: 0, Skipped: 0", self.run_example("junit", "mvn", "--batch-mode", "test"))
+
+    def test_go(self):
+        self.installed(install_clients.require, "go", "conda-forge has it")
+        self.installed(install_clients.go_programs)  # skips the test if Go is too old
+        self.assertIn("--- PASS: TestOrderArrives", self.run_example("go", "go", "test", "-v", "-vet=off"))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,50 @@
+"""The fixture `mortarmq_broker`. pytest loads this module when the package is installed."""
+
+from __future__ import annotations
+
+import warnings
+from typing import Iterator
+
+import pytest
+
+from .testing import DEFAULT_FAULTS, Broker, FaultyCluster, Server
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.getgroup("mortarmq").addoption("--mortarmq-seed", type=int, metavar="N", help="the seed of every faulty cluster's fault plan")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "mortarmq(faults=False, **settings): configures the fixture mortarmq_broker")
+
+
+@pytest.fixture
+def mortarmq_broker(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """An empty broker for this test. With @pytest.mark.mortarmq(faults=True), a simulated cluster that suffers faults."""
+    server = _start_server(request, tmp_path_factory)
+    yield server
+    server.close()
+    # pytest shows these sections only for tests that failed.
+    request.node.add_report_section("teardown", "mortarmq", server.report)
+    if isinstance(server, FaultyCluster) and not server.injected_faults:
+        warnings.warn(f"no fault struck with seed {server.seed}: keep the test busy while is_injecting_faults(), or raise faults_for",
+                      stacklevel=1)
+
+
+def _start_server(request: pytest.FixtureRequest, directories: pytest.TempPathFactory) -> Server:
+    options = {}
+    # A test's marker overrides those of its class and module.
+    for marker in reversed(list(request.node.iter_markers("mortarmq"))):
+        if marker.args:
+            raise TypeError("pytest.mark.mortarmq takes only keyword arguments, such as faults=True")
+        options.update(marker.kwargs)
+    faults = options.pop("faults", False)
+    if not faults:
+        return Broker(**options)
+    if (seed := request.config.getoption("--mortarmq-seed")) is not None:
+        options["seed"] = seed
+    options.setdefault("timeline", directories.mktemp("mortarmq") / "timeline.html")
+    cluster = FaultyCluster(DEFAULT_FAULTS if faults is True else faults, **options)
+    request.node.add_report_section("setup", "mortarmq", f"--mortarmq-seed={cluster.seed} repeats the fault plan, but not the clients' timing\n"
+                                                         f"timeline: {options['timeline']}")
+    return cluster

@@ -71,11 +71,12 @@ class Direction:
 class Relay:
     """Forwards connections from `address` to the target. A bandwidth of 0 is unlimited."""
 
-    def __init__(self, target, round_trip_ms=0, mbit_per_s=0):
-        self.target_port = int(target.rpartition(":")[2])
+    def __init__(self, target, round_trip_ms=0, mbit_per_s=0, port=0):
+        host, _, target_port = target.rpartition(":")
+        self.target = (host, int(target_port))
         self.forward, self.back = Direction(), Direction()
         self.shape(round_trip_ms, mbit_per_s)
-        self.listener = socket.create_server(("127.0.0.1", 0), backlog=1024)
+        self.listener = socket.create_server(("127.0.0.1", port), backlog=1024)
         self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
         in_thread(self.accept)
 
@@ -93,7 +94,7 @@ class Relay:
                 in_thread(self.serve, self.listener.accept()[0])
 
     def serve(self, client):
-        with client, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.target_port)) as server:
+        with client, contextlib.suppress(OSError), socket.create_connection(self.target) as server:
             for connection in (client, server):
                 connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             back = in_thread(self.back.carry, server, client)

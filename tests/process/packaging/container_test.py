@@ -22,10 +22,13 @@ from typing import Any
 
 import yaml
 
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from relay import Relay
+
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 CONTAINER = SOURCE / "tools/container"
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-APPLIED_KEYS = {"image", "environment", "volumes", "entrypoint", "read_only", "cap_drop", "security_opt"}
+APPLIED_KEYS = {"image", "environment", "volumes", "entrypoint", "command", "ports", "read_only", "cap_drop", "security_opt"}
 ENGINE_KEYS = {"restart", "stop_grace_period", "ulimits", "profiles"}
 CLONE_NEWNET = 0x40000000
 SKIPPED = 77
@@ -91,13 +94,15 @@ class Container:
         self.image, self.name, self.service = image, name, service
         self.root = image.root.with_name(name)
         self.root.mkdir()
-        for mount in service["volumes"]:
+        for mount in service.get("volumes", []):
             pathlib.Path(f"{image.root}{mount.split(':')[1]}").mkdir(parents=True, exist_ok=True)
         run("mount", "--bind", "-o", "ro", image.root, self.root)
         run("mount", "-t", "proc", "proc", self.root / "proc")
+        if not service.get("read_only"):
+            run("mount", "-t", "tmpfs", "tmpfs", self.root / "tmp")
         for device in ("null", "urandom"):
             run("mount", "--bind", f"/dev/{device}", self.root / "dev" / device)
-        for mount in service["volumes"]:
+        for mount in service.get("volumes", []):
             source, target, mode = mount.split(":")
             if not source.startswith("/"):
                 # An engine fills a new volume from the image, with its owner.
@@ -110,6 +115,10 @@ class Container:
         run("ip", "-n", name, "-batch", "-", input=f"link set lo up\nlink set eth0 up\naddr add {address}/24 dev eth0\n")
         with (image.root / "etc/hosts").open("a") as hosts:
             hosts.write(f"{address} {name}\n")
+        for mapping in service.get("ports", []):
+            host, published, target = mapping.removesuffix("/tcp").split(":")
+            assert host == "127.0.0.1", mapping
+            Relay(f"{address}:{target}", port=int(published))
 
     def words(self, *command: str, environment: dict[str, str] | None = None) -> list[str]:
         variables = self.image.environment | (self.service["environment"] if environment is None else environment)
@@ -119,7 +128,7 @@ class Container:
                 *(f"{name}={value}" for name, value in variables.items()), *command]
 
     def start(self, environment: dict[str, str] | None = None) -> subprocess.Popen[bytes]:
-        return subprocess.Popen(self.words(*self.image.command, environment=environment))
+        return subprocess.Popen(self.words(*self.service.get("command", self.image.command), environment=environment))
 
     def is_healthy(self, environment: dict[str, str] | None = None) -> bool:
         return run(*self.words("sh", "-c", self.image.health_check, environment=environment), check=False).returncode == 0
@@ -131,11 +140,19 @@ def stop(*brokers: subprocess.Popen[bytes]) -> None:
         assert broker.wait(60) == 0
 
 
+def check_kafka(client: Container, inside: str, published: str, *options: object) -> None:
+    """A record goes from another container to the host, which cannot resolve the services' names."""
+    run("nsenter", f"--net=/run/netns/{client.name}", "unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"',
+        client.root / "etc/hosts", "kcat", *options, "-b", inside, "-P", "-t", "events", input="seen\n")
+    assert run("kcat", *options, "-b", published, "-C", "-t", "events", "-c", 1).stdout == "seen\n"
+
+
 def run_services(image: Image, services: dict[str, Any]) -> None:
     run("mount", "-t", "tmpfs", "tmpfs", "/run")
     run("ip", "link", "add", "br0", "up", "type", "bridge")
+    run("ip", "-batch", "-", input="link set lo up\naddr add 10.77.0.254/24 dev br0\n")
     containers = {name: Container(image, name, service, f"10.77.0.{number}") for number, (name, service) in enumerate(services.items(), 1)}
-    cli = containers.pop("cli")
+    cli, test_node = containers.pop("cli"), containers.pop("mq")
     nodes = list(containers.values())
     assert len(nodes) == 3
 
@@ -154,6 +171,7 @@ def run_services(image: Image, services: dict[str, Any]) -> None:
     brokers = start_cluster([first])
     mortarmq("topics create orders")
     mortarmq("produce orders", input="kept\n")
+    check_kafka(cli, "mq1:7192", "127.0.0.1:19093", "-F", cli.root / "run/secrets/mortarmq/librdkafka.properties")
     stop(*brokers)
     brokers = start_cluster([])
     assert mortarmq("consume orders --count 1") == "kept\n"
@@ -168,15 +186,22 @@ def run_services(image: Image, services: dict[str, Any]) -> None:
     wait_until("a healthy single node", lambda: nodes[0].is_healthy(single))
     stop(broker)
 
+    broker = test_node.start()
+    wait_until("a healthy node for tests", test_node.is_healthy)
+    check_kafka(cli, "mq:7192", "127.0.0.1:9092")
+    run("curl", "--fail", "--noproxy", "*", "http://localhost:7190/")
+    stop(broker)
+
 
 def documented_services(build: pathlib.Path, work: pathlib.Path) -> dict[str, Any]:
-    """Runs the documented commands that come before the engine's, and returns what compose makes of the file."""
+    """Runs the documented commands that come before the engine's, and returns what compose makes of the files."""
     block = (SOURCE / "docs/containers.md").read_text().split("## Three nodes")[1].split("```sh\n")[1]
     commands = block[:block.index("docker compose")].replace("sudo ", "")
     (work / "tools").symlink_to(SOURCE / "tools")
     done = run("bash", "-ec", f"{{ {commands} }} >&2; docker-compose --profile cli config", cwd=work,
                env=os.environ | {"PATH": f"{build}/bin:{os.environ['PATH']}"})
-    return dict(yaml.safe_load(done.stdout)["services"])
+    for_tests = run("docker-compose", "-f", CONTAINER / "compose.test.yaml", "config")
+    return dict(yaml.safe_load(done.stdout)["services"] | yaml.safe_load(for_tests.stdout)["services"])
 
 
 def main() -> int:

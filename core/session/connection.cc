@@ -144,6 +144,10 @@ wire::ReadLimits Connection::read_limits(const wire::FrameReader& frames) const 
 void Connection::handle_frame(Fiber& fiber, const wire::FrameView& frame) {
     if (connected_) return dispatch_.handle(fiber, frame);
     if (Op{frame.op} == Op::CONNECT) return handle_connect(fiber, frame);
+    // A Kafka request begins with the high byte of its API key, and its client cannot read the refusal.
+    if (frame.op == 0)
+        context_.env.log.warn("wrong_protocol",
+                              {{"peer", peer_}, {"detail", "Kafka clients use listen_kafka"}});
     dispatch_.handle_early(frame);
 }
 

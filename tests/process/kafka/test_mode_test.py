@@ -67,6 +67,11 @@ class Broker(TestModeCase):
     def test_it_ends_with_its_parent(self):
         self.check_ends_with_parent(BROKER, "--test")
 
+    def test_a_kafka_client_on_the_native_port_is_logged(self):
+        program, printed = self.serve(BROKER, "--test")
+        self.background("kcat", "kcat", "-b", printed["MORTARMQ_ADDR"], "-L", "-m", 60)
+        self.wait_until(lambda: "Kafka clients use listen_kafka" in program.errors.read_text(), "the warning")
+
     def test_only_the_option_chooses_a_directory_and_that_is_kept(self):
         self.stop(self.serve("MORTARMQ_DATA_DIR=other", BROKER, "--test")[0])
         self.stop(self.serve(BROKER, "--test", "--data-dir", "kept")[0])

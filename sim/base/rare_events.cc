@@ -10,6 +10,8 @@ const std::vector<RareEvent>& rare_events() {
     using enum RareEvent::Of;
     static constexpr RareEvent TABLE[] = {
         // These show that a frozen seed still reaches its bug.
+        {NONE, "checker: the leader is the last broker to stop",
+         "the Kafka batches that it gives up may still commit"},
         {NONE, "log: the segment of a truncation is gone",
          "the removed records are still in the segment before it"},
         {NONE, "log: its truncation points are lost", "the replica becomes uncertain"},

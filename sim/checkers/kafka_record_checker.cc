@@ -64,7 +64,8 @@ class KafkaRecordsKept final : public KafkaChecker {
     }
 
     void on_replica_views(const std::vector<ReplicaView>& views) override {
-        if (views.empty()) return;
+        MORTAR_SOMETIMES(views.empty() && leader_steady_since_ != NEVER,
+                         "checker: the leader is the last broker to stop");
         const auto leader = std::ranges::find_if(views, &ReplicaView::is_leader);
         const bool is_steady =
             std::ranges::count_if(views, &ReplicaView::is_leader) == 1 &&

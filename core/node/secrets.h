@@ -32,8 +32,8 @@ Result<SecretKey> parse_peer_key(std::string_view text, const std::string& path)
 
 std::string client_digests_path(const Config& config);
 
-// Empty if no token is needed: the default file does not exist, and only this machine can reach the
-// listeners.
+// Empty if no token is needed: anonymous clients are allowed, or the default file does not exist and
+// only this machine can reach the listeners.
 Result<std::vector<Sha256Digest>> load_client_tokens(Fiber& fiber, Disk& disk, const Config& config,
                                                      const SecretFileReader& read_file = nullptr);
 // Only the file's owner may write it, and only the owner and the group may read it.

@@ -39,6 +39,8 @@ struct Features {
     // Topic ids go on beyond 16 bits (core/meta/topic_ids.h).
     bool long_topic_ids = format >= 3;
 
+    // One record may cover many sequences: a whole batch, or a gap (core/log/record.h).
+    bool stored_batches = format >= 4;
     // Kafka clients get leader epochs (core/kafka/leader_epochs.h), and a restore skips some.
     bool kafka_leader_epochs = format >= 4;
     // A topic keeps the settings that it was given, by name.

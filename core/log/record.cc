@@ -15,8 +15,8 @@ constexpr std::uint16_t FLAG_EXTENSIONS_PRESENT = 4;
 // The length of the extensions takes the three bytes after the kind.
 constexpr unsigned KIND_SHIFT = 24;
 
-std::uint16_t flags_of(std::size_t key_bytes, std::size_t extensions_bytes) {
-    return (key_bytes > 0 ? FLAG_KEY_PRESENT : 0) |
+std::uint16_t flags_of(RecordKind kind, std::size_t key_bytes, std::size_t extensions_bytes) {
+    return (key_bytes > 0 && !has_span(kind) ? FLAG_KEY_PRESENT : 0) |
            (extensions_bytes > 0 ? FLAG_EXTENSIONS_PRESENT : 0);
 }
 
@@ -58,8 +58,9 @@ struct FixedPart {
         if (extensions_len > RECORD_EXTENSIONS_BYTES_MAX) return "extensions too long";
         if (record_len != RECORD_LEN_BASE + key_len + value_len + extensions_len)
             return "lengths do not add up";
-        if (flags != flags_of(key_len, extensions_len)) return "flags do not fit";
-        if (kind > static_cast<std::uint8_t>(RecordKind::LEDGER)) return "unknown kind";
+        if (flags != flags_of(RecordKind{kind}, key_len, extensions_len)) return "flags do not fit";
+        if (kind > static_cast<std::uint8_t>(RecordKind::GAP)) return "unknown kind";
+        if (has_span(RecordKind{kind}) && key_len != RECORD_SPAN_BYTES) return "no span";
         if (sequence == 0) return "sequence 0";
         return nullptr;
     }
@@ -74,6 +75,8 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     MORTAR_ASSERT(record.extensions.size() <= RECORD_EXTENSIONS_BYTES_MAX);
     MORTAR_ASSERT(record.sequence.value > 0);
     MORTAR_ASSERT(record.leader_epoch.value <= std::numeric_limits<std::uint32_t>::max());
+    const bool spans = has_span(record.kind);
+    MORTAR_ASSERT(spans ? record.key.empty() && record.span > 0 : record.span == 1);
     std::byte* at = into.data();
     const auto put = [&at](auto value) {
         store_be(at, value);
@@ -81,8 +84,8 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     };
     put(static_cast<std::uint32_t>(into.size() - RECORD_LEN_FIELD_BYTES));
     put(std::uint32_t{0});
-    put(flags_of(record.key.size(), record.extensions.size()));
-    put(static_cast<std::uint16_t>(record.key.size()));
+    put(flags_of(record.kind, record.key.size(), record.extensions.size()));
+    put(static_cast<std::uint16_t>(spans ? RECORD_SPAN_BYTES : record.key.size()));
     put(static_cast<std::uint32_t>(record.value.size()));
     put(record.sequence.value);
     put(record.producer_id.value);
@@ -91,6 +94,7 @@ void encode_record_at(MutableByteSpan into, const Record& record) {
     put(static_cast<std::uint32_t>(record.leader_epoch.value));
     put(static_cast<std::uint32_t>(record.kind) << KIND_SHIFT |
         static_cast<std::uint32_t>(record.extensions.size()));
+    if (spans) put(record.span);
     at = std::copy(record.key.begin(), record.key.end(), at);
     at = std::copy(record.value.begin(), record.value.end(), at);
     at = std::copy(record.extensions.begin(), record.extensions.end(), at);
@@ -137,6 +141,12 @@ Result<Record> parse_record(ByteSpan bytes) {
     record.key = all.subspan(RECORD_FIXED_BYTES, fixed.key_len);
     record.value = all.subspan(RECORD_FIXED_BYTES + fixed.key_len, fixed.value_len);
     record.extensions = all.last(fixed.extensions_len);
+    if (has_span(record.kind)) {
+        record.span = load_be<std::uint64_t>(record.key.data());
+        record.key = {};
+        if (record.span == 0 || record.span > UINT64_MAX - fixed.sequence)
+            return make_error(ErrorCode::CHECKSUM_MISMATCH, "span out of range");
+    }
     return record;
 }
 

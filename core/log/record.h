@@ -22,7 +22,22 @@ inline constexpr std::size_t RECORD_VALUE_BYTES_MAX = (16u << 20) - 1024 + 512;
 inline constexpr std::size_t RECORD_EXTENSIONS_BYTES_MAX = 256u << 10;
 
 // LEDGER: events of the delivery ledger (ledger/ledger_event.h).
-enum class RecordKind : std::uint8_t { CLIENT = 0, DEAD_LETTER = 1, REPLAY = 2, LEDGER = 3 };
+enum class RecordKind : std::uint8_t {
+    CLIENT = 0,
+    DEAD_LETTER = 1,
+    REPLAY = 2,
+    LEDGER = 3,
+    // These cover a range of sequences, have no key, and need storage format 4. See core/batch.
+    KAFKA_BATCH = 4,
+    NATIVE_BATCH = 5,
+    GAP = 6,  // its sequences have no messages
+};
+
+// Such a record stores its span as a u64 in place of a key.
+constexpr bool has_span(RecordKind kind) {
+    return kind >= RecordKind::KAFKA_BATCH;
+}
+inline constexpr std::size_t RECORD_SPAN_BYTES = 8;
 
 struct Record {
     Sequence sequence;
@@ -35,13 +50,19 @@ struct Record {
     ByteSpan value;
     // Optional fields. They are checksummed, stored and replicated with the record, whether or not this release knows them.
     ByteSpan extensions = {};
+    // How many sequences it covers, from `sequence` on.
+    std::uint64_t span = 1;
+
+    Sequence last() const { return sequence.plus(span - 1); }
+    bool covers(Sequence other) const { return sequence <= other && other <= last(); }
 };
 
 constexpr std::size_t record_bytes(std::size_t key_bytes, std::size_t value_bytes) {
     return RECORD_FIXED_BYTES + key_bytes + value_bytes;
 }
 inline std::size_t record_bytes(const Record& record) {
-    return record_bytes(record.key.size(), record.value.size()) + record.extensions.size();
+    const std::size_t key_bytes = has_span(record.kind) ? RECORD_SPAN_BYTES : record.key.size();
+    return record_bytes(key_bytes, record.value.size()) + record.extensions.size();
 }
 inline constexpr std::size_t RECORD_BYTES_MAX =
     record_bytes(RECORD_KEY_BYTES_MAX, RECORD_VALUE_BYTES_MAX) + RECORD_EXTENSIONS_BYTES_MAX;

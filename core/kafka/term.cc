@@ -8,7 +8,7 @@ Term::Term(const NodeParts& node, Serving& services, RetentionService& retention
       serving(services),
       retention(retention_service),
       view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
-      reader(node.env, view, options.check_lease),
+      reader(node.env, view, *serving.messages, options.check_lease),
       coordinator({node.env, node.metadata, node.keeper, serving.publisher, retention, view, reader,
                    node.partitions, node.journal, !node.replica.is_single()},
                   options) {}

@@ -32,6 +32,7 @@ MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
     budgets.outbox_bytes = 4 * share;
     budgets.large_message_bytes = 4 * share;
     budgets.full_read_count = share / wire::READ_BYTES_MAX;
+    budgets.message_cache_bytes = std::max(share / 2, LARGEST_FRAME_BYTES);
     budgets.kafka_group_bytes = share / 2;
     return budgets;
 }

@@ -18,6 +18,7 @@ struct MemoryBudgets {
     std::uint64_t outbox_bytes = 0;
     std::uint64_t large_message_bytes = 0;
     std::uint64_t full_read_count = 0;
+    std::uint64_t message_cache_bytes = 0;
     std::uint64_t kafka_group_bytes = 0;  // their offsets and members together may take twice this
 };
 

@@ -1,5 +1,6 @@
 #include "core/partition/batch_mark.h"
 
+#include <algorithm>
 #include <array>
 
 #include "core/base/varint.h"
@@ -12,6 +13,24 @@ constexpr std::uint8_t MARK_IS_LAST = 1;
 constexpr std::uint8_t MARK_NULL_VALUE = 2;
 constexpr std::uint8_t MARK_EMPTY_KEY = 4;
 constexpr std::uint8_t MARK_APPEND_TIME = 8;
+
+// It follows a mark's flags and index.
+std::uint64_t read_event_time(ByteReader& reader, const Record& record) {
+    return record.timestamp_unix_ms + static_cast<std::uint64_t>(from_zigzag(read_varint(reader)));
+}
+
+// The head of a stored Kafka batch is described in core/batch, which is above this layer.
+std::int64_t max_timestamp_of(ByteSpan batch) {
+    constexpr std::size_t MAX_TIMESTAMP_OFFSET = 18;
+    if (batch.size() < MAX_TIMESTAMP_OFFSET + sizeof(std::int64_t)) return NO_EVENT_TIME;
+    return static_cast<std::int64_t>(load_be<std::uint64_t>(&batch[MAX_TIMESTAMP_OFFSET]));
+}
+
+bool is_empty_kafka_batch(ByteSpan batch) {
+    constexpr std::size_t COUNT_OFFSET = 40;
+    return batch.size() < COUNT_OFFSET + sizeof(std::uint32_t) ||
+           load_be<std::uint32_t>(&batch[COUNT_OFFSET]) == 0;
+}
 
 }  // namespace
 
@@ -37,8 +56,7 @@ std::optional<BatchMark> batch_mark_of(const Record& record) {
     ByteReader reader(*bytes);
     const std::uint8_t flags = reader.u8();
     const std::uint64_t index = read_varint(reader);
-    const std::uint64_t event =
-        record.timestamp_unix_ms + static_cast<std::uint64_t>(from_zigzag(read_varint(reader)));
+    const std::uint64_t event = read_event_time(reader, record);
     const std::uint64_t latest = event + read_varint(reader);
     if (reader.failed() || index >= UINT32_MAX) return std::nullopt;
     return BatchMark{static_cast<std::uint32_t>(index), (flags & MARK_IS_LAST) != 0,
@@ -69,13 +87,29 @@ void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms) {
 }
 
 std::uint64_t latest_event_time_of(const Record& record) {
-    if (record.extensions.empty()) return record.timestamp_unix_ms;
+    const bool is_kafka_batch = record.kind == RecordKind::KAFKA_BATCH;
+    if (record.extensions.empty() && !is_kafka_batch) return record.timestamp_unix_ms;
     if (const std::optional<BatchMark> mark = batch_mark_of(record))
         return mark->latest_event_unix_ms;
     const std::optional<ByteSpan> bytes = find_extension(record, Extension::LATEST_EVENT_TIME);
     if (bytes && bytes->size() == sizeof(std::uint64_t))
         return load_be<std::uint64_t>(bytes->data());
-    return latest_time_of(record);
+    if (!is_kafka_batch) return latest_time_of(record);
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(max_timestamp_of(record.value), 0));
+}
+
+std::int64_t highest_event_time_of(const Record& record) {
+    if (record.kind == RecordKind::GAP) return NO_EVENT_TIME;
+    if (record.kind == RecordKind::KAFKA_BATCH)
+        return is_empty_kafka_batch(record.value) ? NO_EVENT_TIME : max_timestamp_of(record.value);
+    if (const std::optional<ByteSpan> mark = find_extension(record, Extension::BATCH)) {
+        ByteReader reader(*mark);
+        (void)reader.u8();
+        (void)read_varint(reader);
+        return static_cast<std::int64_t>(read_event_time(reader, record));
+    }
+    const std::optional<KafkaFields> fields = kafka_fields_of(record);
+    return fields ? fields->timestamp_unix_ms : static_cast<std::int64_t>(record.timestamp_unix_ms);
 }
 
 }  // namespace mortar

@@ -36,4 +36,8 @@ void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms);
 // Never decreases within a leader epoch.
 std::uint64_t latest_event_time_of(const Record& record);
 
+inline constexpr std::int64_t NO_EVENT_TIME = INT64_MIN;
+// Of the record's own messages, or NO_EVENT_TIME if it has none. It decodes no batch.
+std::int64_t highest_event_time_of(const Record& record);
+
 }  // namespace mortar

@@ -1,5 +1,6 @@
 // TopicReader finds and reads a topic's messages without a group, for any protocol. It changes nothing.
-// Errors:   those of TopicView and of check_lease; QUORUM_LOST if the disk cannot be read.
+// Errors:   those of TopicView and of check_lease; QUORUM_LOST if the disk cannot be read; OVERSIZED_MESSAGE and
+//           INTERNAL as in MessageReader; UPGRADE_REQUIRED at a gap that the client cannot pass.
 // Suspends: all.
 #pragma once
 
@@ -8,6 +9,7 @@
 
 #include "core/base/kafka_fields.h"
 #include "core/partition/extensions.h"
+#include "core/read/message_reader.h"
 #include "core/read/topic_view.h"
 
 namespace mortar {
@@ -33,6 +35,7 @@ struct ReadRequest {
     std::size_t count_max = 1;
     std::size_t bytes_max = 1;  // as the sink counts them; the first message may exceed it
     MonoTime wait_until;        // for the first message
+    bool passes_gaps = false;   // otherwise a partition's messages end before a gap
 };
 
 // Its bytes are borrowed only for the call.
@@ -61,28 +64,41 @@ class MessageSink {
 
 class TopicReader {
   public:
-    TopicReader(Env& env, const TopicView& view, std::function<Result<void>()> check_lease)
-        : env_(env), view_(view), check_lease_(std::move(check_lease)) {}
+    TopicReader(Env& env, const TopicView& view, MessageReader& messages,
+                std::function<Result<void>()> check_lease)
+        : env_(env), view_(view), messages_(messages), check_lease_(std::move(check_lease)) {}
 
     Result<std::vector<ReadLocation>> locate(Fiber& fiber, const LocateRequest& request);
-    // Adds consecutive messages from each position in turn, until the result is full.
-    Result<void> read(Fiber& fiber, const ReadRequest& request, MessageSink& result);
-    // At least one record, as stored. `from` must be a message of the partition's range.
+    // Adds messages from each position in turn, until the result is full. Returns where each position continues, in the order of
+    // the request. It does not wait once it has passed a gap. A gap or a message that the client cannot pass is an error only
+    // if its partition has added nothing.
+    Result<std::vector<ReadPosition>> read(Fiber& fiber, const ReadRequest& request,
+                                           MessageSink& result);
+    // At least one record, whole and as stored: the first covers `from`, which must be in the partition's range, and may begin
+    // before that range. count_max counts sequences.
     Result<RecordBatch> read_records(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
                                      std::uint64_t count_max, std::uint64_t bytes_max);
-    // time_of must not decrease within a leader epoch. Returns the end of the partition if no record is late enough.
-    using TimeOf = std::uint64_t (*)(const Record&);
-    Result<Sequence> first_at_or_after(Fiber& fiber, PartitionKey key, std::uint64_t unix_ms,
-                                       TimeOf time_of = latest_time_of);
+    // The same as MessageReader::read gives them. count_max does not shorten a gap.
+    Result<Messages> read_messages(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
+                                   std::uint64_t count_max, std::uint64_t bytes_max);
+
+    const TopicView& view() const { return view_; }
+    MessageReader& messages() { return messages_; }
+    Result<void> check_lease() const { return check_lease_(); }
 
   private:
     Result<Sequence> resolve(Fiber& fiber, PartitionKey key, const LocateRequest& request);
-    // False once the result is full.
-    Result<bool> read_partition(Fiber& fiber, const ReadRequest& request, ReadPosition position,
+    Result<Sequence> start_of_last(Fiber& fiber, PartitionKey key, std::uint64_t count);
+    Result<std::uint64_t> count_messages(Fiber& fiber, PartitionKey key, const Record& record,
+                                         Sequence from, Sequence end);
+    // Advances the position. False once the result is full.
+    Result<bool> read_partition(Fiber& fiber, const ReadRequest& request, ReadPosition& position,
                                 MessageSink& result);
+    Error unreadable(TopicId topic_id, const ReadPosition& from) const;
 
     Env& env_;
     const TopicView& view_;
+    MessageReader& messages_;
     std::function<Result<void>()> check_lease_;
 };
 

@@ -31,6 +31,7 @@ class TopicView {
               bool has_peers)
         : clock_(clock), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
 
+    bool may_have_gaps() const { return metadata_.catalog().features().stored_batches; }
     Result<const Topic*> find(TopicId topic_id) const;
     Result<Range> range_of(PartitionKey key) const;
     // The position must be a message of the range, or follow its last one.

@@ -27,6 +27,7 @@ struct Serving {
     MetadataLog* metadata = nullptr;
     BackupSource* backups = nullptr;
     GroupDirectory* groups = nullptr;
+    MessageReader* messages = nullptr;
 };
 
 // A further protocol's state for one term. No call suspends.

@@ -64,6 +64,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
 }
 
 void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
+    messages_ = std::make_unique<MessageReader>(env_, partitions_);
     DeliveryOptions delivery = options_.delivery;
     delivery.leader_epoch = leader_epoch;
     delivery.wait_carried_out = [this](Fiber& own, MutationId mutation_id) {
@@ -107,15 +108,15 @@ void LeaderOffice::build_handlers() {
             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
-    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *delivery_, *retention_,
-                                              !replica_->is_single(),
+    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *messages_, *delivery_,
+                                              *retention_, !replica_->is_single(),
                                               [this] { return check(wire::Op::READ); });
     groups_.set_provider(
         GroupKind::NATIVE,
         std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
-    serving_ =
-        std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
-                                          queries_.get(), &metadata_, backups_.get(), &groups_});
+    serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
+                                                 queries_.get(), &metadata_, backups_.get(),
+                                                 &groups_, messages_.get()});
 }
 
 Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
@@ -171,6 +172,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     backups_.reset();
     publisher_.reset();
     delivery_.reset();
+    messages_.reset();
 }
 
 // Until cancelled, at the end of the term.

@@ -29,6 +29,7 @@ class LeaderOffice final : public Office, public Gate {
         std::function<Result<void>(Fiber&, std::uint16_t format)> convert_directory = nullptr;
         std::uint16_t initial_format = 1;  // of a new cluster
         std::uint16_t format_max = 1;      // to which an upgrade raises it
+        std::size_t message_cache_bytes = MESSAGE_CACHE_BYTES;
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);
@@ -68,6 +69,7 @@ class LeaderOffice final : public Office, public Gate {
     ReplicaNode* replica_ = nullptr;
     TermListener* term_listener_ = nullptr;
     std::unique_ptr<ProducePace> pace_;
+    std::unique_ptr<MessageReader> messages_;
     std::unique_ptr<DeliveryService> delivery_;
     std::unique_ptr<Publisher> publisher_;
     std::unique_ptr<BackupSource> backups_;

@@ -50,14 +50,14 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 }
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                           Delivery& delivery, RetentionService& retention, bool has_peers,
-                           std::function<Result<void>()> check_lease)
+                           MessageReader& messages, Delivery& delivery, RetentionService& retention,
+                           bool has_peers, std::function<Result<void>()> check_lease)
     : metadata_(metadata),
       partitions_(partitions),
       delivery_(delivery),
       retention_(retention),
       view_(env.clock, metadata, partitions, has_peers),
-      reader_(env, view_, std::move(check_lease)) {}
+      reader_(env, view_, messages, std::move(check_lease)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
                                   Reply reply, const Permissions* viewer, wire::TopicIds ids) {

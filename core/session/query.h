@@ -23,8 +23,8 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 class QueryHandler {
   public:
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                 Delivery& delivery, RetentionService& retention, bool has_peers,
-                 std::function<Result<void>()> check_lease);
+                 MessageReader& messages, Delivery& delivery, RetentionService& retention,
+                 bool has_peers, std::function<Result<void>()> check_lease);
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,

@@ -1,0 +1,176 @@
+#include "core/read/message_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/fiber/quota.h"
+#include "core/read/decode_cache.h"
+#include "core/read/message_collector.h"
+
+namespace mortar {
+namespace {
+
+// Such a decoder, as for any native batch, takes less than a read of the log, and does not queue behind large ones.
+constexpr std::size_t SMALL_DECODER_BYTES = 32U << 10;
+
+Error oversized_message(PartitionKey key, Sequence sequence) {
+    return make_error(
+        OVERSIZED_MESSAGE,
+        fmt::format("sequence {} of partition {} is too large for the native protocol (15.75 MiB, "
+                    "or 65535 bytes of key): read it with a Kafka client, or seek to sequence {}",
+                    sequence.value, key.partition.value, sequence.next().value));
+}
+
+Error undecodable_batch(PartitionKey key, Sequence sequence, const Error& cause) {
+    if (cause.code == ErrorCode::CANCELLED) return cause;
+    return make_error(ErrorCode::INTERNAL,
+                      fmt::format("the batch at sequence {} of log {} cannot be decoded: {}",
+                                  sequence.value, log_name(key), cause.detail));
+}
+
+}  // namespace
+
+class MessageReader::Impl {
+  public:
+    Impl(Env& env, PartitionTable& partitions, std::size_t cache_bytes)
+        : partitions_(partitions),
+          decoding_(std::make_shared<Quota>(cache_bytes)),
+          runs_(env.clock, cache_bytes),
+          paused_(cache_bytes) {}
+
+    Result<Messages> read(Fiber& fiber, PartitionKey key, Sequence from, Sequence through,
+                          std::uint64_t bytes_max) {
+        const Partition* partition = partitions_.find(key);
+        if (partition == nullptr) return changed_meanwhile(key);
+        const LogIdentity source{key, partition->shared_log(), partition->log().cut_id()};
+        MessageCollector result(from, through, bytes_max);
+        RecordBatch stored;
+        Result<bool> added = add_decoded(fiber, source, nullptr, result);
+        if (added.ok() && !*added) {
+            stored = MORTAR_TRY(read_log(fiber, source, from, through, bytes_max));
+            if (std::ranges::none_of(stored.records, has_span, &Record::kind)) {
+                const Sequence next = stored.records.back().sequence.next();
+                return Messages{std::move(stored), next};
+            }
+            const Result<void> all = add_stored(fiber, source, stored, result);
+            if (!all.ok()) added = all.error();
+        }
+        // What precedes a batch that cannot be decoded is still served.
+        if (added.is(ErrorCode::CANCELLED) || (!added.ok() && result.is_empty()))
+            return undecodable_batch(key, from, added.error());
+        if (result.is_empty()) return oversized_message(key, from);
+        return result.finish(std::move(stored));
+    }
+
+    Result<void> visit_times(Fiber& fiber, const Record& batch, const TimeVisitor& visit) {
+        Quota::Claim memory(decoding_, BatchExpander::memory_for(batch));
+        MORTAR_TRY(memory.wait(fiber));
+        ++stats_.decode_count;
+        Yielder yielder(fiber);
+        BatchExpander expander(batch, &codecs_);
+        while (MORTAR_TRY(expander.next(yielder))) {
+            if (!visit(expander.sequence(), expander.event_unix_ms())) break;
+        }
+        return {};
+    }
+
+    Stats stats() const {
+        Stats stats = stats_;
+        stats.cached_bytes = runs_.used_bytes();
+        stats.paused_bytes = paused_.used_bytes();
+        return stats;
+    }
+
+  private:
+    Result<RecordBatch> read_log(Fiber& fiber, const LogIdentity& source, Sequence from,
+                                 Sequence through, std::uint64_t bytes_max) {
+        Partition* partition = partitions_.find(source.key);
+        if (partition == nullptr || partition->shared_log() != source.log.lock() ||
+            partition->flushed() < through)
+            return changed_meanwhile(source.key);
+        ++stats_.log_read_count;
+        return partition->read(fiber, from, through, bytes_max);
+    }
+
+    Result<void> add_stored(Fiber& fiber, const LogIdentity& source, const RecordBatch& stored,
+                            MessageCollector& result) {
+        for (const Record& record : stored.records) {
+            if (!MORTAR_TRY(result.try_add(record))) {
+                MORTAR_TRY(add_decoded(fiber, source, &record, result));
+                fiber.scheduler().yield_if_due(fiber);
+            }
+            if (result.is_full() || result.next() <= record.last()) break;
+        }
+        return {};
+    }
+
+    // Adds from a cached run, from a paused decoder, or else from the batch. False if it needs the batch, and that is null.
+    Result<bool> add_decoded(Fiber& fiber, const LogIdentity& source, const Record* batch,
+                             MessageCollector& result) {
+        const Sequence from = result.next();
+        const DecodedRun* run = runs_.find(source, from);
+        if (run == nullptr) run = MORTAR_TRY(decode(fiber, source, batch, from));
+        if (run == nullptr) return false;
+        result.add(*run);
+        runs_.on_read(source.key, *run, result.next());
+        return true;
+    }
+
+    Result<const DecodedRun*> decode(Fiber& fiber, const LogIdentity& source, const Record* batch,
+                                     Sequence from) {
+        constexpr const DecodedRun* NO_RUN = nullptr;
+        std::optional<std::size_t> decoder_bytes = paused_.memory_of(source, from);
+        if (!decoder_bytes && batch != nullptr)
+            decoder_bytes = record_bytes(*batch) + BatchExpander::memory_for(*batch);
+        if (!decoder_bytes) return NO_RUN;
+        // A message is in the decoder and in the run at once.
+        const std::size_t run_bytes = runs_.run_bytes();
+        Quota::Claim memory(*decoder_bytes > SMALL_DECODER_BYTES ? decoding_ : nullptr,
+                            *decoder_bytes + 2 * run_bytes);
+        MORTAR_TRY(memory.wait(fiber));
+        if (const DecodedRun* decoded_meanwhile = runs_.find(source, from))
+            return decoded_meanwhile;
+        std::unique_ptr<BatchDecoder> decoder = paused_.take(source, from);
+        if (decoder == nullptr) {
+            if (batch == nullptr) return NO_RUN;
+            ++stats_.decode_count;
+            decoder = std::make_unique<BatchDecoder>(*batch, codecs_, large_message_);
+        }
+        DecodedRun run = MORTAR_TRY(
+            decoder->decode(fiber, from, runs_.next_cached(source.key, from), run_bytes));
+        if (decoder->position() <= decoder->last()) paused_.put(source, std::move(decoder));
+        return &runs_.insert(source, std::move(run));
+    }
+
+    PartitionTable& partitions_;
+    kafka::CodecPool codecs_;
+    std::shared_ptr<Quota> decoding_;  // a decoder that needs more than all of it works alone
+    Mutex large_message_;
+    RunCache runs_;
+    PausedDecoders paused_;
+    Stats stats_;
+};
+
+MessageReader::MessageReader(Env& env, PartitionTable& partitions, std::size_t cache_bytes)
+    : impl_(std::make_unique<Impl>(env, partitions, cache_bytes)) {}
+
+MessageReader::~MessageReader() = default;
+
+Result<Messages> MessageReader::read(Fiber& fiber, PartitionKey key, Sequence from,
+                                     Sequence through, std::uint64_t bytes_max) {
+    MORTAR_ASSERT(from <= through);
+    return impl_->read(fiber, key, from, through, std::max<std::uint64_t>(bytes_max, 1));
+}
+
+Result<void> MessageReader::visit_times(Fiber& fiber, PartitionKey key, const Record& batch,
+                                        const TimeVisitor& visit) {
+    const Result<void> visited = impl_->visit_times(fiber, batch, visit);
+    return visited.ok() ? visited : undecodable_batch(key, batch.sequence, visited.error());
+}
+
+MessageReader::Stats MessageReader::stats() const {
+    return impl_->stats();
+}
+
+}  // namespace mortar

@@ -1,0 +1,55 @@
+// TimeSearch finds a partition's messages by time, among those that it held when the search began. It decompresses a batch only
+// if its head says that the result may be inside.
+// Errors:   those of TopicReader. The searches by event time give OUT_OF_RANGE if retention overtakes them.
+// Suspends: all.
+#pragma once
+
+#include "core/read/topic_reader.h"
+
+namespace mortar {
+
+class TimeSearch {
+  public:
+    struct Found {
+        Sequence sequence;
+        std::int64_t event_unix_ms = 0;
+        LeaderEpoch leader_epoch;
+    };
+
+    TimeSearch(TopicReader& reader, PartitionKey key, const TopicView::Range& range)
+        : reader_(reader), key_(key), first_(range.first), end_(range.last.next()) {}
+
+    // The first message that was stored at or after that time, or else the end.
+    Result<Sequence> by_stored_time(Fiber& fiber, std::uint64_t unix_ms);
+    // The first message whose event time is at least that.
+    Result<std::optional<Found>> by_event_time(Fiber& fiber, std::int64_t unix_ms);
+    // NO_EVENT_TIME if there is no message. It reads all that the partition's EventTimeIndex does not cover.
+    Result<std::int64_t> highest_event_time(Fiber& fiber);
+
+  private:
+    // Must not decrease within a leader epoch.
+    using TimeOf = std::uint64_t (*)(const Record&);
+    // A record, together with the gaps between it and the sequence that was asked for.
+    struct Probe {
+        Sequence first;
+        Sequence record_first;
+        Sequence last;
+        LeaderEpoch leader_epoch;
+        bool is_late_enough = false;
+    };
+
+    Result<Sequence> first_at_or_after(Fiber& fiber, Sequence low, std::uint64_t unix_ms,
+                                       TimeOf time_of);
+    Result<Probe> probe(Fiber& fiber, Sequence sequence, std::uint64_t unix_ms, TimeOf time_of);
+    Result<std::optional<Found>> find_in(Fiber& fiber, const Record& record, std::int64_t unix_ms);
+    Result<std::int64_t> highest_in(Fiber& fiber, const Record& record);
+    Result<const EventTimeIndex::Stretch*> find_stretch(Fiber& fiber, Sequence sequence);
+    Result<RecordBatch> read_and_index(Fiber& fiber, Sequence from);
+
+    TopicReader& reader_;
+    PartitionKey key_;
+    Sequence first_;
+    Sequence end_;
+};
+
+}  // namespace mortar

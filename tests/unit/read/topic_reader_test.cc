@@ -1,0 +1,123 @@
+#include "tests/unit/read/read_world.h"
+
+namespace mortar::topic_reader_test {
+namespace {
+
+using Origin = LocateRequest::Origin;
+
+struct CountingSink final : MessageSink {
+    std::size_t count() const override { return added_count; }
+    std::size_t size_with(const ReadMessage& /*message*/) const override { return added_count + 1; }
+    void add(const ReadMessage& /*message*/) override { ++added_count; }
+    std::size_t added_count = 0;
+};
+
+class TopicReading : public testing::ReadWorld {
+  protected:
+    TimeSearch search() { return {reader, KEY, view.range_of(KEY).value()}; }
+    Sequence by_event_time(std::int64_t unix_ms) {
+        const auto found = search().by_event_time(*fiber, unix_ms).value();
+        return found ? found->sequence : last().next();
+    }
+    // The first message that a reader gets from there.
+    Sequence locate(Origin origin, std::uint64_t value) {
+        const Sequence start = reader.locate(*fiber, {KEY.topic_id, KEY.partition, origin, value})
+                                   ->at(0)
+                                   .position.sequence;
+        EXPECT_GE(start, view.range_of(KEY)->first);
+        const auto found = written.lower_bound(start);
+        return found == written.end() ? last().next() : found->first;
+    }
+    Sequence first_written(const std::function<bool(const Times&)>& matches) {
+        for (const auto& [sequence, times] : written) {
+            if (matches(times)) return sequence;
+        }
+        return last().next();
+    }
+    Result<Sequence> read_from(std::uint64_t from, bool passes_gaps) {
+        CountingSink sink;
+        const ReadRequest request{KEY.topic_id, {{KEY.partition, Sequence(from)}}, 3, 99, NEVER,
+                                  passes_gaps};
+        return MORTAR_TRY(reader.read(*fiber, request, sink)).at(0).sequence;
+    }
+};
+
+TEST_F(TopicReading, searches_are_exact_wherever_the_partition_starts) {
+    run([&] {
+        Rng rng(2);
+        add_mixture(rng, 120);
+        while (!written.empty()) {
+            if (rng.below(4) == 0) table.find(KEY)->event_times() = {};
+            const std::uint64_t time = written.begin()->second.stored_unix_ms + rng.below(300);
+            const auto event = static_cast<std::int64_t>(time);
+            ASSERT_EQ(by_event_time(event), first_written([&](const Times& each) {
+                          return each.event_unix_ms >= event;
+                      }));
+            ASSERT_EQ(locate(Origin::TIME, time), first_written([&](const Times& each) {
+                          return each.stored_unix_ms >= time;
+                      }));
+            std::int64_t highest = NO_EVENT_TIME;
+            for (const auto& [sequence, times] : written)
+                highest = std::max(highest, times.event_unix_ms);
+            ASSERT_EQ(search().highest_event_time(*fiber).value(), highest);
+            const std::uint64_t count = 1 + rng.below(written.size());
+            ASSERT_EQ(locate(Origin::LAST, count),
+                      std::prev(written.end(), static_cast<std::ptrdiff_t>(count))->first);
+            const Sequence purged = std::min(last(), written.begin()->first.plus(rng.below(12)));
+            purge_through(purged);
+            written.erase(written.begin(), written.upper_bound(purged));
+        }
+    });
+}
+
+TEST_F(TopicReading, a_deleted_record_from_the_future_causes_no_scan) {
+    run([&] {
+        add_kafka({{0, INT64_MAX}}, 1);
+        for (std::int64_t i = 1; i <= 64; ++i)
+            add_kafka({{0, i, 300'000}}, 1, kafka::Compression::NONE);
+        purge_through(Sequence(1));
+        const auto count_scanned = [&] {
+            EXPECT_EQ(by_event_time(60), Sequence(61));
+            EXPECT_EQ(search().highest_event_time(*fiber).value(), 64);
+            return std::exchange(lease_check_count, 0);
+        };
+        EXPECT_LE(count_scanned(), 12U);
+        EXPECT_EQ(messages.stats().decode_count, 1U);
+        table.find(KEY)->event_times() = {};  // as after a restart
+        EXPECT_EQ(count_scanned(), 64U);
+        EXPECT_LE(count_scanned(), 12U);
+    });
+}
+
+TEST_F(TopicReading, only_a_client_that_knows_gaps_passes_them) {
+    run([&] {
+        constexpr std::uint64_t WIDE = std::uint64_t{1} << 40;
+        add_native(2);
+        append(RecordKind::GAP, WIDE, {});
+        add_kafka({{0}, {1}}, 9);
+        EXPECT_EQ(read_from(1, false).value(), Sequence(3));
+        const Error refusal = read_from(3, false).error();
+        EXPECT_EQ(refusal.code, ErrorCode::UPGRADE_REQUIRED);
+        EXPECT_TRUE(refusal.detail.ends_with(std::to_string(WIDE + 3))) << refusal.detail;
+        EXPECT_EQ(read_from(1, true).value(), Sequence(WIDE + 4));
+        EXPECT_EQ(read_from(WIDE + 5, true).value(), last().next());
+    });
+}
+
+TEST(EventTimeIndex, forgets_truncated_and_trimmed_records) {
+    EventTimeIndex index;
+    Record record;
+    record.timestamp_unix_ms = 90;
+    index.on_appended(record, Sequence(1));
+    index.on_appended(record, Sequence(2));
+    record.timestamp_unix_ms = 50;
+    index.on_appended(record, Sequence(2));
+    EXPECT_EQ(index.find(Sequence(1)), nullptr);
+    index.forget_through(Sequence(1));
+    EXPECT_EQ(index.find(Sequence(2))->highest_unix_ms, 50);
+    index.forget_through(Sequence(2));
+    EXPECT_EQ(index.find(Sequence(2)), nullptr);
+}
+
+}  // namespace
+}  // namespace mortar::topic_reader_test

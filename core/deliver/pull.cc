@@ -6,7 +6,7 @@
 #include "core/fiber/deadline.h"
 #include "core/group/observer.h"
 #include "core/partition/extensions.h"
-#include "core/read/original_value.h"
+#include "core/partition/original_value.h"
 #include "core/wire/codec.h"
 
 namespace mortar {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "core/base/topic_settings.h"
-#include "core/kafka/record_batch.h"
+#include "core/batch/kafka_batch.h"
 
 namespace mortar::kafka {
 

@@ -1,8 +1,8 @@
 // Fetch. It gathers committed records until it has the client's minimum, and sleeps on the partitions' commits in between.
+#include "core/batch/kafka_message.h"
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
-#include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
 namespace {

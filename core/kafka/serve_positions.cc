@@ -1,7 +1,7 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords: finding positions in a partition, and moving its beginning.
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
-#include "core/kafka/stored_message.h"
+#include "core/read/time_search.h"
 
 namespace mortar::kafka {
 namespace {
@@ -43,53 +43,43 @@ std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Ter
     return positions;
 }
 
-// The first record at or after that time. Without one, the latest of those that were read.
-Result<Position> search_by_time(Call& call, Term& term, PartitionKey key, std::int64_t unix_ms) {
-    constexpr std::uint64_t SCAN_BYTES = 64u << 10;
-    Sequence next = MORTAR_TRY(term.reader.first_at_or_after(
-        call.fiber, key, static_cast<std::uint64_t>(unix_ms), latest_event_time_of));
-    // That is the record, unless retention has removed the one that raised the latest time.
-    ByteVector headers;
-    Position latest;
-    for (const Sequence last = MORTAR_TRY(term.view.range_of(key)).last; next <= last;) {
-        MORTAR_TRY(call.node.gate.check_read());
-        const RecordBatch batch = MORTAR_TRY(term.reader.read_records(
-            call.fiber, key.topic_id, {key.partition, next}, UINT32_MAX, SCAN_BYTES));
-        for (const Record& record : batch.records) {
-            const std::int64_t timestamp = message_of(record, headers).timestamp_unix_ms;
-            if (latest.offset < 0 || timestamp > latest.timestamp_unix_ms)
-                latest = {Code::NONE, offset_of(record.sequence), timestamp,
-                          shown_epoch(call.node, record.leader_epoch)};
-            if (timestamp >= unix_ms) return latest;
-        }
-        next = batch.records.back().sequence.next();
-        call.node.env.scheduler.yield_if_due(call.fiber);
-    }
-    return latest;
+Result<Position> find_by_time(Call& call, TimeSearch& search, std::int64_t unix_ms) {
+    const std::optional<TimeSearch::Found> found =
+        MORTAR_TRY(search.by_event_time(call.fiber, unix_ms));
+    if (!found) return Position();
+    return Position{Code::NONE, offset_of(found->sequence), found->event_unix_ms,
+                    shown_epoch(call.node, found->leader_epoch)};
 }
 
-Result<Position> find_by_time(Call& call, Term& term, PartitionKey key, std::int64_t unix_ms) {
-    const Position found = MORTAR_TRY(search_by_time(call, term, key, unix_ms));
-    return found.timestamp_unix_ms >= unix_ms ? found : Position();
-}
-
-// The last record of each epoch knows that epoch's highest time. If retention has removed the record that had it, the search
-// reads all others.
+// The last record of each epoch knows that epoch's highest time, but the message that had it may be deleted.
 Result<Position> find_highest_time(Call& call, Term& term, PartitionKey key) {
     const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+    TimeSearch search(term.reader, key, range);
     std::uint64_t highest_unix_ms = 0;
     for (Sequence last = range.last; last >= range.first;) {
+        call.node.env.scheduler.yield_if_due(call.fiber);
         MORTAR_TRY(call.node.gate.check_read());
         const RecordBatch batch = MORTAR_TRY(
             term.reader.read_records(call.fiber, key.topic_id, {key.partition, last}, 1, 1));
         const Record& record = batch.records.front();
+        if (record.kind == RecordKind::GAP) {
+            last = Sequence(record.sequence.value - 1);
+            continue;
+        }
         highest_unix_ms = std::max(highest_unix_ms, latest_event_time_of(record));
         const EpochEnd earlier = MORTAR_TRY(
             find_epoch_end(call.fiber, term, key, LeaderEpoch(record.leader_epoch.value - 1)));
         last = Sequence(std::min(earlier.next, last).value - 1);
-        call.node.env.scheduler.yield_if_due(call.fiber);
     }
-    return search_by_time(call, term, key, static_cast<std::int64_t>(highest_unix_ms));
+    Position found =
+        MORTAR_TRY(find_by_time(call, search, static_cast<std::int64_t>(highest_unix_ms)));
+    if (found.offset >= 0) return found;
+    const std::int64_t highest_kept = MORTAR_TRY(search.highest_event_time(call.fiber));
+    found = MORTAR_TRY(find_by_time(call, search, highest_kept));
+    // If retention removed that message meanwhile, the caller starts again.
+    if (found.offset < 0)
+        MORTAR_TRY(term.view.range_at(key.topic_id, {key.partition, range.first}));
+    return found;
 }
 
 // The offset is of use without its epoch, so a record that cannot be read is no error.
@@ -117,9 +107,10 @@ Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::in
         if (wanted == POSITION_EARLIEST || wanted == POSITION_EARLIEST_LOCAL)
             return position_at(call, term, key, range.first);
         if (wanted < POSITION_EARLIEST_LOCAL) return Position();
+        TimeSearch search(term.reader, key, range);
         Result<Position> found = wanted == POSITION_HIGHEST_TIME
                                      ? find_highest_time(call, term, key)
-                                     : find_by_time(call, term, key, wanted);
+                                     : find_by_time(call, search, wanted);
         if (!found.is(ErrorCode::OUT_OF_RANGE)) return found;
     }
 }

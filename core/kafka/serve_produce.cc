@@ -1,10 +1,10 @@
 // Produce and InitProducerId. The response grows as the batches are appended, and each commit fills in its offset.
+#include "core/batch/kafka_message.h"
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/produce_stream.h"
 #include "core/kafka/record_rules.h"
-#include "core/kafka/stored_message.h"
 
 namespace mortar::kafka {
 namespace {

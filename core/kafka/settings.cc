@@ -3,8 +3,8 @@
 #include <array>
 #include <set>
 
+#include "core/batch/kafka_message.h"
 #include "core/kafka/record_rules.h"
-#include "core/kafka/stored_message.h"
 #include "core/service/setting_definitions.h"
 
 namespace mortar::kafka {

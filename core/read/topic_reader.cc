@@ -1,9 +1,13 @@
 #include "core/read/topic_reader.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
+#include "core/batch/expansion.h"
 #include "core/fiber/deadline.h"
-#include "core/read/original_value.h"
+#include "core/partition/original_value.h"
+#include "core/read/time_search.h"
 
 namespace mortar {
 namespace {
@@ -12,6 +16,8 @@ namespace {
 constexpr Duration READ_POLL_INTERVAL = milliseconds(10);
 // Read and copied before others get their turn.
 constexpr std::uint64_t READ_STEP_BYTES = 128u << 10;
+// How much of a partition a search for its last messages reads to find gaps. Beyond that it counts sequences.
+constexpr std::uint64_t LAST_SCAN_BYTES_MAX = 256U << 10;
 
 ReadMessage to_read_message(PartitionIndex partition, Record record) {
     take_out_of_envelope(record);
@@ -25,6 +31,24 @@ ReadMessage to_read_message(PartitionIndex partition, Record record) {
             kafka_fields_of(record)};
 }
 
+Error impassable_gap(const ReadPosition& from, Sequence next) {
+    return make_error(
+        ErrorCode::UPGRADE_REQUIRED,
+        fmt::format("partition {} has no messages at sequences {} to {}, and this client cannot "
+                    "pass a gap: "
+                    "upgrade the client library, or read from sequence {}",
+                    from.partition.value, from.sequence.value, next.value - 1, next.value));
+}
+
+bool is_about_message(const Error& error) {
+    return error.code == OVERSIZED_MESSAGE || error.code == ErrorCode::INTERNAL;
+}
+
+Sequence last_wanted(const TopicView::Range& range, Sequence from, std::uint64_t count_max) {
+    MORTAR_ASSERT(count_max > 0);
+    return from.plus(std::min(count_max - 1, sequence_distance(from, range.last)));
+}
+
 }  // namespace
 
 Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const LocateRequest& request) {
@@ -35,8 +59,10 @@ Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const Locate
     std::vector<ReadLocation> locations;
     for (const PartitionIndex partition : partitions) {
         const PartitionKey key{request.topic_id, partition};
+        // The position refers to this end. The partition may grow or be trimmed during a search.
+        const Sequence last = MORTAR_TRY(view_.range_of(key)).last;
         const Sequence sequence = MORTAR_TRY(resolve(fiber, key, request));
-        locations.push_back({{partition, sequence}, MORTAR_TRY(view_.range_of(key)).last});
+        locations.push_back({{partition, sequence}, std::max(last, Sequence(sequence.value - 1))});
     }
     return locations;
 }
@@ -54,74 +80,74 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
             MORTAR_TRY(view_.range_at(key.topic_id, {key.partition, Sequence(request.value)}));
             return Sequence(request.value);
         case LocateRequest::Origin::TIME:
-            return first_at_or_after(fiber, key, request.value);
+            return TimeSearch(*this, key, range).by_stored_time(fiber, request.value);
         case LocateRequest::Origin::LAST:
-            return Sequence(end.value -
-                            std::min(request.value, sequence_distance(range.first, end)));
+            return start_of_last(fiber, key, request.value);
     }
     MORTAR_UNREACHABLE();
 }
 
-// Times rise only within a leader epoch, so it is one binary search for each epoch, the oldest first. Each finds the first
-// record that is late enough or belongs to a later epoch, and narrows its range by what the searches before it have read.
-Result<Sequence> TopicReader::first_at_or_after(Fiber& fiber, PartitionKey key,
-                                                std::uint64_t unix_ms, TimeOf time_of) {
-    struct Probe {
-        Sequence sequence;
-        LeaderEpoch leader_epoch;
-        bool is_late_enough = false;
-    };
-    const Sequence end = MORTAR_TRY(view_.range_of(key)).last.next();
-    std::vector<Probe> ahead;  // descending
-    std::optional<LeaderEpoch> searched;
-    Sequence low;  // all before it is too early
+// Goes back by `count` sequences, and then by as many as had no message, and so on.
+Result<Sequence> TopicReader::start_of_last(Fiber& fiber, PartitionKey key, std::uint64_t count) {
+    Sequence end = MORTAR_TRY(view_.range_of(key)).last.next();
+    std::uint64_t scanned_bytes = 0;
     while (true) {
-        // Retention may advance during a read.
-        low = std::max(low, MORTAR_TRY(view_.range_of(key)).first);
-        if (!ahead.empty() && ahead.back().sequence <= low) {
-            const Probe reached = ahead.back();
-            ahead.pop_back();
-            if (reached.sequence < low) continue;
-            if (reached.is_late_enough) return low;
-            searched = reached.leader_epoch;
-            low = low.next();
-            for (; !ahead.empty() && ahead.back().leader_epoch == searched &&
-                   !ahead.back().is_late_enough;
-                 ahead.pop_back())
-                low = ahead.back().sequence.next();
-            continue;
+        const Sequence first = MORTAR_TRY(view_.range_of(key)).first;
+        if (end <= first || count >= sequence_distance(first, end)) return first;
+        Sequence start(end.value - count);
+        if (count == 0 || !view_.may_have_gaps()) return start;
+        count = 0;
+        for (Sequence next = start; next < end && scanned_bytes < LAST_SCAN_BYTES_MAX;) {
+            const Result<RecordBatch> batch =
+                read_records(fiber, key.topic_id, {key.partition, next},
+                             sequence_distance(next, end), READ_STEP_BYTES);
+            if (batch.is(ErrorCode::OUT_OF_RANGE)) break;
+            if (!batch.ok()) return batch.error();
+            for (const Record& record : batch->records) {
+                const Sequence stop = std::min(end, record.last().next());
+                count += sequence_distance(next, stop) -
+                         MORTAR_TRY(count_messages(fiber, key, record, next, stop));
+                if (record.kind == RecordKind::GAP) start = std::min(start, record.sequence);
+                scanned_bytes += record_bytes(record);
+                next = stop;
+            }
+            env_.scheduler.yield_if_due(fiber);
         }
-        if (low >= end) return low;
-        const Sequence high = ahead.empty() ? end : ahead.back().sequence;
-        const Sequence middle = searched ? low.plus(sequence_distance(low, high) / 2) : low;
-        const Result<RecordBatch> batch =
-            read_records(fiber, key.topic_id, {key.partition, middle}, 1, 1);
-        if (batch.is(ErrorCode::OUT_OF_RANGE)) {
-            low = middle.next();
-            continue;
-        }
-        if (!batch.ok()) return batch.error();
-        const Record& record = batch->records.front();
-        const Probe probe{middle, record.leader_epoch, time_of(record) >= unix_ms};
-        if (probe.leader_epoch == searched && !probe.is_late_enough) {
-            low = middle.next();
-        } else {
-            ahead.push_back(probe);
-        }
+        end = start;
     }
 }
 
-Result<void> TopicReader::read(Fiber& fiber, const ReadRequest& request, MessageSink& result) {
+Result<std::uint64_t> TopicReader::count_messages(Fiber& fiber, PartitionKey key,
+                                                  const Record& record, Sequence from,
+                                                  Sequence end) {
+    const Result<std::uint64_t> total = message_count_of(record);
+    // A malformed batch is reported when it is read.
+    if (!total.ok() || *total == record.span) return sequence_distance(from, end);
+    if (*total == 0 || sequence_distance(from, end) == record.span) return *total;
+    std::uint64_t count = 0;
+    const auto visit = [&](Sequence sequence, std::int64_t) {
+        if (sequence >= from && sequence < end) ++count;
+        return sequence < end;
+    };
+    MORTAR_TRY(messages_.visit_times(fiber, key, record, visit));
+    return count;
+}
+
+Result<std::vector<ReadPosition>> TopicReader::read(Fiber& fiber, const ReadRequest& request,
+                                                    MessageSink& result) {
     MORTAR_ASSERT(request.count_max > 0 && request.bytes_max > 0);
     MORTAR_ASSERT(result.count() == 0);
     const MonoTime deadline = request.wait_until;
     MORTAR_TRY(view_.find(request.topic_id));
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
+    std::vector<ReadPosition> positions = request.positions;
     while (true) {
-        for (const ReadPosition& position : request.positions) {
+        for (ReadPosition& position : positions) {
             if (!MORTAR_TRY(read_partition(fiber, request, position, result))) break;
         }
-        if (result.count() > 0 || env_.clock.now() >= deadline) return {};
+        const bool has_moved = !std::ranges::equal(
+            positions, request.positions, {}, &ReadPosition::sequence, &ReadPosition::sequence);
+        if (has_moved || env_.clock.now() >= deadline) return positions;
         MORTAR_TRY(env_.scheduler.sleep_until(
             fiber, std::min(deadline, deadline_after(env_.clock, READ_POLL_INTERVAL))));
         MORTAR_TRY(check_lease_());
@@ -129,22 +155,29 @@ Result<void> TopicReader::read(Fiber& fiber, const ReadRequest& request, Message
 }
 
 Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& request,
-                                         ReadPosition position, MessageSink& result) {
+                                         ReadPosition& position, MessageSink& result) {
     const std::size_t count_max = request.count_max;
     const std::size_t bytes_max = request.bytes_max;
-    MORTAR_ASSERT(result.count() < count_max);
+    const std::size_t count_before = result.count();
+    MORTAR_ASSERT(count_before < count_max);
     while (position.sequence <= MORTAR_TRY(view_.range_at(request.topic_id, position)).last) {
-        const RecordBatch batch =
-            MORTAR_TRY(read_records(fiber, request.topic_id, position, count_max - result.count(),
-                                    std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES)));
-        for (const Record& record : batch.records) {
+        const Result<Messages> read =
+            read_messages(fiber, request.topic_id, position, count_max - result.count(),
+                          std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES));
+        const bool is_blocked =
+            read.ok() ? read->is_gap() && !request.passes_gaps : is_about_message(read.error());
+        if (is_blocked && result.count() > count_before) return true;
+        if (!read.ok()) return read.error();
+        if (is_blocked) return impassable_gap(position, read->next);
+        for (const Record& record : read->records) {
             const ReadMessage message = to_read_message(position.partition, record);
             const std::size_t bytes = result.size_with(message);
             if (result.count() > 0 && bytes > bytes_max) return false;
             result.add(message);
+            position.sequence = record.sequence.next();
             if (result.count() == count_max || bytes >= bytes_max) return false;
         }
-        position.sequence = batch.records.back().sequence.next();
+        position.sequence = read->next;
         env_.scheduler.yield(fiber);
     }
     return true;
@@ -153,20 +186,36 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
 Result<RecordBatch> TopicReader::read_records(Fiber& fiber, TopicId topic_id,
                                               const ReadPosition& from, std::uint64_t count_max,
                                               std::uint64_t bytes_max) {
-    MORTAR_ASSERT(count_max > 0);
     const TopicView::Range range = MORTAR_TRY(view_.range_at(topic_id, from));
-    if (from.sequence <= range.last) {
-        const Sequence through = std::min(range.last, from.sequence.plus(count_max - 1));
-        Result<RecordBatch> batch = range.partition->read(fiber, from.sequence, through, bytes_max);
-        if (batch.ok()) {
-            MORTAR_ASSERT(!batch->records.empty() &&
-                          batch->records.front().sequence == from.sequence);
-            MORTAR_ASSERT(batch->records.back().sequence <= through);
-        }
-        if (batch.ok() || batch.is(ErrorCode::CANCELLED)) return batch;
-        // A deletion, retention or corruption has an error of its own.
-        MORTAR_TRY(view_.range_at(topic_id, from));
+    if (from.sequence > range.last) return unreadable(topic_id, from);
+    const Sequence through = last_wanted(range, from.sequence, count_max);
+    Result<RecordBatch> batch = range.partition->read(fiber, from.sequence, through, bytes_max);
+    if (batch.ok()) {
+        MORTAR_ASSERT(!batch->records.empty() && batch->records.front().covers(from.sequence));
+        MORTAR_ASSERT(batch->records.back().sequence <= through);
     }
+    if (batch.ok() || batch.is(ErrorCode::CANCELLED)) return batch;
+    return unreadable(topic_id, from);
+}
+
+Result<Messages> TopicReader::read_messages(Fiber& fiber, TopicId topic_id,
+                                            const ReadPosition& from, std::uint64_t count_max,
+                                            std::uint64_t bytes_max) {
+    const TopicView::Range range = MORTAR_TRY(view_.range_at(topic_id, from));
+    if (from.sequence > range.last) return unreadable(topic_id, from);
+    const PartitionKey key{topic_id, from.partition};
+    const Sequence through = last_wanted(range, from.sequence, count_max);
+    Result<Messages> read = messages_.read(fiber, key, from.sequence, through, bytes_max);
+    if (read.ok() && read->is_gap() && read->next > through && through < range.last)
+        read = messages_.read(fiber, key, from.sequence, range.last, bytes_max);
+    if (read.ok() || read.is(ErrorCode::CANCELLED) || is_about_message(read.error())) return read;
+    return unreadable(topic_id, from);
+}
+
+// A deletion, retention or corruption has an error of its own.
+Error TopicReader::unreadable(TopicId topic_id, const ReadPosition& from) const {
+    const Result<TopicView::Range> range = view_.range_at(topic_id, from);
+    if (!range.ok()) return range.error();
     return make_error(ErrorCode::QUORUM_LOST, "partition " + log_name({topic_id, from.partition}) +
                                                   " cannot be read at present: retry");
 }

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "core/base/hash.h"
-#include "core/kafka/stored_message.h"
+#include "core/batch/kafka_message.h"
 
 namespace mortar::testing {
 

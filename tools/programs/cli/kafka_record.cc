@@ -1,8 +1,9 @@
 #include "tools/programs/cli/kafka_record.h"
 
 #include <algorithm>
+#include <deque>
 
-#include "core/kafka/stored_message.h"
+#include "core/batch/kafka_message.h"
 #include "tools/programs/cli/text.h"
 
 namespace mortar::cli {

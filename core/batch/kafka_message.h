@@ -3,38 +3,27 @@
 // empty value for null, the headers that they can represent, and for a long key its beginning followed by its SHA-256.
 #pragma once
 
-#include <deque>
-
-#include "core/kafka/record_batch.h"
-#include "core/produce/publish_request.h"
+#include "core/batch/kafka_batch.h"
+#include "core/partition/batch_mark.h"
 
 namespace mortar::kafka {
 
+// Of a message that is stored as a record of its own.
 inline constexpr std::size_t KEY_BYTES_MAX = KafkaFields::KEY_BYTES_MAX;
 inline constexpr std::size_t HEADERS_BYTES_MAX = KafkaFields::HEADERS_BYTES_MAX;
 inline constexpr std::size_t MESSAGE_BYTES_MAX = KafkaFields::RECORD_BYTES_MAX;
-// Of a batch in the log. The smallest budget for unsynced records has room for it.
-inline constexpr std::size_t STORED_BATCH_BYTES_MAX = 32u << 20;
 
-// False if the result does not say exactly the same.
+// Appends to `native`. False if the result does not say exactly the same.
 bool to_native_headers(ByteSpan encoded, ByteVector& native);
 ByteVector shortened_key(ByteSpan long_key);
 
-class StoredBatch {
-  public:
-    // The result borrows from `parsed`. MESSAGE_TOO_LARGE.
-    Status build(PartitionKey key, const ParsedBatch& parsed);
-    const BatchRequest& request() const { return request_; }
+// Without its place in the batch and the latest event time.
+BatchMark mark_of(const Message& message);
+// Appends the extensions that follow the mark: KAFKA_HEADERS, HEADERS and LONG_KEY, each only if needed. Returns the native key,
+// which borrows from the message or from `buffer`. It overwrites `buffer`.
+ByteSpan translate_message(const Message& message, ByteVector& extensions, ByteVector& buffer);
 
-  private:
-    void add_extensions(const Message& message, BatchMessage& stored);
-
-    BatchRequest request_;
-    std::vector<BatchMessage> messages_;
-    std::deque<ByteVector> buffers_;
-};
-
-// Borrows from the record, and from `buffer`, which it overwrites.
+// Of a plain record. Borrows from the record, and from `buffer`, which it overwrites.
 Message message_of(Record record, ByteVector& buffer);
 
 }  // namespace mortar::kafka

@@ -1,0 +1,45 @@
+#include "core/batch/kafka_validation.h"
+
+#include <algorithm>
+
+#include "core/batch/kafka_cursor.h"
+
+namespace mortar::kafka {
+
+Result<BatchView> open_produced_batch(ByteSpan sent) {
+    const auto invalid = [](const char* why) {
+        return make_error(ErrorCode::MALFORMED_PAYLOAD, why);
+    };
+    const ByteSpan stored = MORTAR_TRY(unwrap_batch(sent));
+    BatchView batch = MORTAR_TRY(view_batch(stored));
+    if ((batch.other_attributes & (BatchHead::TRANSACTIONAL | BatchHead::CONTROL)) != 0)
+        return invalid("transactions are not supported");
+    if (batch.count == 0 || batch.count > INT32_MAX || batch.last_offset_delta != batch.count - 1)
+        return invalid("the batch's record count does not fit its offsets");
+    if (batch.producer_id >= 0 && (batch.producer_epoch < 0 || batch.first_sequence < 0))
+        return invalid("the batch has a producer id, but no epoch or sequence");
+    batch.has_append_time = false;
+    batch.other_attributes = 0;
+    return batch;
+}
+
+Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch) {
+    BatchSummary summary;
+    BatchCursor cursor(batch, &pool);
+    while (MORTAR_TRY(cursor.next(yielder))) {
+        MORTAR_TRY(cursor.check(yielder));
+        if (cursor.offset_delta() != cursor.index()) summary.has_consecutive_offsets = false;
+        summary.largest_message_bytes =
+            std::max(summary.largest_message_bytes, cursor.message_bytes());
+        const std::int64_t timestamp = cursor.timestamp_unix_ms();
+        if (timestamp == -1) continue;
+        summary.lowest_timestamp = std::min(summary.lowest_timestamp, timestamp);
+        summary.highest_timestamp = std::max(summary.highest_timestamp, timestamp);
+    }
+    summary.decompressed_bytes = cursor.position();
+    summary.has_portable_messages = cursor.has_portable_messages();
+    summary.has_portable_compression = cursor.has_portable_compression();
+    return summary;
+}
+
+}  // namespace mortar::kafka

@@ -215,6 +215,7 @@ void FiberScheduler::resume(Fiber& fiber) {
 }
 
 WakeReason FiberScheduler::suspend(Fiber& fiber) {
+    MORTAR_ASSERT(fiber.may_suspend_);
     Fiber::Context& context = *fiber.context_;
     context.exceptions.swap_with_thread();
     context.leaving(false);

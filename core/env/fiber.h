@@ -50,6 +50,7 @@ class Fiber {
 
   private:
     friend class FiberScheduler;
+    friend class NoSuspension;
     struct Context;  // fiber.cc: the machine state
 
     enum class State : std::uint8_t { NEW, RUNNABLE, RUNNING, PARKED, DONE };
@@ -66,11 +67,27 @@ class Fiber {
     bool cancel_deferred_ = false;
     bool queued_ = false;
     bool urgent_ = false;
+    bool may_suspend_ = true;
     MonoTime deadline_ = NEVER;
     std::uint64_t timer_order_ = 0;
     std::size_t timer_index_ = NO_TIMER;
     std::unique_ptr<Context> context_;
     static constexpr std::size_t NO_TIMER = static_cast<std::size_t>(-1);
+};
+
+// While it lives, no other fiber runs: suspending this one fails an assertion.
+class NoSuspension {
+  public:
+    explicit NoSuspension(Fiber& fiber) : fiber_(fiber) {
+        MORTAR_ASSERT(fiber_.state_ == Fiber::State::RUNNING && fiber_.may_suspend_);
+        fiber_.may_suspend_ = false;
+    }
+    ~NoSuspension() { fiber_.may_suspend_ = true; }
+    NoSuspension(const NoSuspension&) = delete;
+    NoSuspension& operator=(const NoSuspension&) = delete;
+
+  private:
+    Fiber& fiber_;
 };
 
 class FiberScheduler : public Scheduler {

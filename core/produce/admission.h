@@ -43,6 +43,7 @@ class Admission {
     bool has_memory_for(std::size_t record_bytes) const {
         return partitions_.has_room_for(record_bytes);
     }
+    bool allows_batches() const { return metadata_.catalog().features().stored_batches; }
 
     // Until cancelled.
     void sample_space(Fiber& fiber);

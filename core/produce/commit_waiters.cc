@@ -15,9 +15,14 @@ bool has_outcome(const CommitWaiters::Waiter& waiter) {
 
 }  // namespace
 
-void CommitWaiters::add(PartitionKey key, Waiter&& waiter) {
-    MORTAR_ASSERT(waiter.completion.is_pending());
+void CommitWaiters::add(PartitionKey key, std::span<Waiter> waiters) {
     Queue& queue = queue_of(key);
+    for (Waiter& waiter : waiters)
+        insert(queue, std::move(waiter));
+}
+
+void CommitWaiters::insert(Queue& queue, Waiter&& waiter) {
+    MORTAR_ASSERT(waiter.completion.is_pending());
     std::deque<Waiter>& waiters = queue.waiters;
     MORTAR_ASSERT(waiters.empty() || waiters.back().since <= waiter.since);
     ++count_;

@@ -30,7 +30,9 @@ class CommitWaiters {
     };
 
     // Its `since` is not before that of any earlier waiter.
-    void add(PartitionKey key, Waiter&& waiter);
+    void add(PartitionKey key, Waiter&& waiter) { add(key, std::span(&waiter, 1)); }
+    // Takes their completions.
+    void add(PartitionKey key, std::span<Waiter> waiters);
     // Completes those up to committed.commit_seq, in order. Each receipt is `committed` with its own sequence.
     // Returns since when the first has waited, or NEVER.
     MonoTime complete(PartitionKey key, PublishReceipt committed, MonoTime now);
@@ -61,6 +63,7 @@ class CommitWaiters {
     using Queues = std::map<PartitionKey, Queue>;
 
     Queue& queue_of(PartitionKey key);
+    void insert(Queue& queue, Waiter&& waiter);
     void complete_first(Queue& queue, const Result<PublishReceipt>& outcome);
     void finish(Queue& queue, Waiter& waiter, const Result<PublishReceipt>& outcome);
     MonoTime stalls_at(const Queue& queue, const Waiter& waiter) const;

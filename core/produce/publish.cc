@@ -47,51 +47,77 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
     const Result<Partition*> routed = admission_.route(request);
     if (!routed.ok()) return completion.complete(routed.error());
     Partition& partition = **routed;
-    const WindowVerdict verdict =
-        partition.windows().check(request.producer_id, request.producer_seq);
+    OpenBatch* batch = is_batching_ ? &open_.of(partition) : nullptr;
+    const bool is_batched = batch != nullptr && is_batchable(request);
+    const bool continues_batch = is_batched && batch->is_continued_by(request);
+    WindowVerdict verdict;
+    if (!continues_batch) {
+        // The window must know the open batch, and this message must not overtake it.
+        if (batch != nullptr) seal(*batch);
+        verdict = partition.windows().check(request.producer_id, request.producer_seq);
+    }
     if (verdict.kind == WindowVerdict::Kind::DUPLICATE)
         return publish_duplicate(partition, verdict.sequence, NEVER, std::move(completion));
-    const Result<Appended> appended = append(partition, request, verdict);
-    if (!appended.ok()) return completion.complete(appended.error());
-    const MonoTime now = env_.clock.recent();
-    backlog_pace_.on_published(now, appended->bytes, waiters_.count());
+    Result<ByteVector> extensions = admit(partition, request);
+    if (!extensions.ok()) return completion.complete(extensions.error());
+    if (!continues_batch) {
+        const Result<void> allowed = check_new_record(partition, verdict);
+        if (!allowed.ok()) return completion.complete(allowed.error());
+    }
 
     // Stage 3 is the log writer's; stage 4 begins in on_committed.
-    wait_for_commit(partition,
-                    {std::move(completion), appended->sequence, now, NEVER, appended->bytes});
+    if (is_batched)
+        return add_to_batch(*batch, request, std::move(*extensions), std::move(completion));
+    append_alone(partition, request, *extensions, std::move(completion));
 }
 
-Result<Publisher::Appended> Publisher::append(Partition& partition, const PublishRequest& request,
-                                              const WindowVerdict& verdict) {
-    MORTAR_ASSERT(!partition.is_quarantined());
+Result<ByteVector> Publisher::admit(const Partition& partition,
+                                    const PublishRequest& request) const {
     ByteVector extensions = request.properties
                                 ? MORTAR_TRY(admission_.extensions_for(*request.properties))
                                 : ByteVector();
     if (!request.kafka_fields.empty())
         MORTAR_TRY(admission_.add_kafka_fields(partition, term_.leader_epoch, request, extensions));
-    const std::size_t bytes =
-        record_bytes(request.key.size(), request.value.size()) + extensions.size();
-    MORTAR_TRY(admission_.check_room(partition, bytes));
+    MORTAR_TRY(
+        admission_.check_room(partition, open_.plain_bytes() + request.plain_bytes(extensions)));
+    return extensions;
+}
+
+Result<void> Publisher::check_new_record(const Partition& partition,
+                                         const WindowVerdict& verdict) const {
     if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
     if (verdict.kind != WindowVerdict::Kind::NEXT) return window_error(verdict);
+    return {};
+}
 
-    // Into the log's buffer and the window, in one step that nothing can come between.
+void Publisher::append_alone(Partition& partition, const PublishRequest& request,
+                             ByteSpan extensions, PublishCompletion&& completion) {
     Record record;
     record.producer_id = request.producer_id;
     record.producer_seq = request.producer_seq;
-    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
-    record.leader_epoch = term_.leader_epoch;
     record.kind = request.is_replay ? RecordKind::REPLAY : RecordKind::CLIENT;
     record.key = request.key;
     record.value = request.value;
     record.extensions = extensions;
+    const Result<Sequence> sequence = append_record(partition, record);
+    if (!sequence.ok()) return completion.complete(sequence.error());
+    const std::uint32_t bytes = request.plain_bytes(extensions);
+    if (term_.pace != nullptr) term_.pace->on_appended(bytes);
+    const MonoTime now = env_.clock.recent();
+    backlog_pace_.on_published(now, bytes, waiters_.count());
+    wait_for_commit(partition, {std::move(completion), *sequence, now, NEVER, bytes});
+}
+
+// Into the log's buffer and the window, in one step that nothing can come between.
+Result<Sequence> Publisher::append_record(Partition& partition, Record record) {
+    MORTAR_ASSERT(!partition.is_quarantined());
+    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
+    record.leader_epoch = term_.leader_epoch;
     ByteVector marked;
     admission_.mark_clock_step(partition, record, marked);
-    const Result<Sequence> sequence = partition.append(record);
-    if (!sequence.ok())
-        return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
-    if (term_.pace != nullptr) term_.pace->on_appended(bytes);
-    return Appended{*sequence, static_cast<std::uint32_t>(bytes)};
+    Result<Sequence> last = partition.append(record);
+    if (!last.ok()) return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
+    return last;
 }
 
 void Publisher::end_term() {
@@ -117,10 +143,11 @@ void Publisher::publish_duplicate(const Partition& partition, Sequence sequence,
     wait_for_commit(partition, {std::move(completion), sequence, env_.clock.now(), deadline});
 }
 
-void Publisher::wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter) {
+void Publisher::wait_for_commit(const Partition& partition,
+                                std::span<CommitWaiters::Waiter> waiters) {
     if (!waiters_.has_partitions()) first_waits_.notify_all();
-    if (!has_pending() && !is_stalled_) progress_at_ = waiter.since;
-    waiters_.add(partition.key(), std::move(waiter));
+    if (!has_pending() && !is_stalled_) progress_at_ = waiters.front().since;
+    waiters_.add(partition.key(), waiters);
 }
 
 void Publisher::on_committed(Partition& partition) {

@@ -23,6 +23,7 @@
 #include "core/produce/append_queue.h"
 #include "core/produce/backlog_pace.h"
 #include "core/produce/commit_waiters.h"
+#include "core/produce/open_batches.h"
 #include "core/produce/pace.h"
 
 namespace mortar {
@@ -37,6 +38,8 @@ class Publisher : public PartitionObserver {
         // What is appended here can be expected to commit; absent: always.
         std::function<Result<void>(const Partition&)> check_append;
         std::function<Result<void>()> check_lease = [] { return Result<void>(); };
+        // While it holds, an append does not change the result of check_append.
+        std::function<bool()> is_writable = [] { return true; };
     };
     Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Term term);
     ~Publisher() override;
@@ -57,6 +60,9 @@ class Publisher : public PartitionObserver {
     // The same for a batch. SEQ_GAP: it is out of order. SEQ_EXPIRED: the producer has a later generation.
     // TIMED_OUT and LEASE_EXPIRED leave the outcome unknown.
     void publish(const BatchRequest& batch, PublishCompletion&& completion);
+    // The messages that publish_each publishes may share records, and each gets the outcome that it would get alone. All are appended
+    // before this returns: a batch is open only within this call.
+    void publish_together(const NoSuspension& proof, const std::function<void()>& publish_each);
     // This node leads no more: what waits for its commit may get it from the next leader.
     void end_term();
     bool has_pending() const { return waiters_.count() > 0; }
@@ -74,13 +80,25 @@ class Publisher : public PartitionObserver {
         Sequence sequence;
         std::uint32_t bytes = 0;
     };
-    Result<Appended> append(Partition& partition, const PublishRequest& request,
-                            const WindowVerdict& verdict);
+    // Returns the message's extensions.
+    Result<ByteVector> admit(const Partition& partition, const PublishRequest& request) const;
+    Result<void> check_new_record(const Partition& partition, const WindowVerdict& verdict) const;
+    void append_alone(Partition& partition, const PublishRequest& request, ByteSpan extensions,
+                      PublishCompletion&& completion);
+    void add_to_batch(OpenBatch& batch, const PublishRequest& request, ByteVector extensions,
+                      PublishCompletion&& completion);
+    // Appends its messages, and leaves it empty.
+    void seal(OpenBatch& batch);
+    // Sets its time and leader epoch.
+    Result<Sequence> append_record(Partition& partition, Record record);
     Result<Appended> append(Partition& partition, const BatchRequest& batch,
                             const BatchVerdict& verdict);
     void publish_duplicate(const Partition& partition, Sequence sequence, MonoTime deadline,
                            PublishCompletion&& completion);
-    void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter);
+    void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter) {
+        wait_for_commit(partition, std::span(&waiter, 1));
+    }
+    void wait_for_commit(const Partition& partition, std::span<CommitWaiters::Waiter> waiters);
     PublishReceipt receipt_of(const Partition& partition, Sequence sequence) const;
     void fail_overdue(Fiber& fiber);
     void watch_lease(MonoTime now);
@@ -93,6 +111,9 @@ class Publisher : public PartitionObserver {
     Admission admission_;
     BacklogPace backlog_pace_;
     CommitWaiters waiters_;
+    OpenBatches open_;
+    NativeBatchWriter batch_writer_;
+    bool is_batching_ = false;
     AppendQueue turns_;
     MonoTime progress_at_;  // the last commit, or the first append after a pause
     MonoTime lease_missing_since_ = NEVER;

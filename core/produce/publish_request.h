@@ -11,7 +11,7 @@
 
 namespace mortar {
 
-// Its bytes are borrowed only for the call.
+// Its bytes are borrowed for the call or, within Publisher::publish_together, until that returns.
 struct PublishRequest {
     TopicId topic_id;
     PartitionIndex partition;  // ANY_PARTITION: by key, or in turn without one
@@ -23,6 +23,12 @@ struct PublishRequest {
     std::optional<wire::Properties> properties = {};
     bool is_internal = false;    // the broker itself writes it, to an internal topic
     ByteSpan kafka_fields = {};  // encoded, if it is the copy of a Kafka record
+
+    // Of a record that holds only this message. Backpressure counts these, however the message is stored.
+    std::uint32_t plain_bytes(ByteSpan extensions) const {
+        return static_cast<std::uint32_t>(record_bytes(key.size(), value.size()) +
+                                          extensions.size());
+    }
 };
 
 struct BatchMessage {

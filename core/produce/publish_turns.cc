@@ -58,6 +58,7 @@ Result<void> Publisher::wait_for_turn(Fiber& fiber, PartitionKey key, AppendQueu
 AppendQueue::Room Publisher::find_room(std::uint64_t bytes_ahead, std::uint64_t bytes) const {
     using Room = AppendQueue::Room;
     if (has_ended_) return Room::FREE;
+    bytes_ahead += open_.plain_bytes();
     if (!waiters_.has_room_after(bytes_ahead)) return Room::WINDOW_FULL;
     if (admission_.has_memory_for(bytes_ahead + bytes)) return Room::FREE;
     // Without the lease it will be refused, and its client should look for another leader.

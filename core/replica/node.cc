@@ -310,6 +310,10 @@ Result<void> ReplicaNode::check_append(const ReplicatedLog& log) const {
     return is_serving() ? leader()->check_append(log) : check_leading();
 }
 
+bool ReplicaNode::is_writable() const {
+    return is_serving() && leader()->is_writable();
+}
+
 void ReplicaNode::on_quorum_timeout(const ReplicatedLog& log) {
     if (leader() != nullptr) leader()->on_commit_timeout(log);
 }

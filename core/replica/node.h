@@ -89,6 +89,8 @@ class ReplicaNode final : public peer::PeerHandler,
     Result<void> check_settle() const;
     // Besides check_publish, of one log: what is appended to it can be expected to commit.
     Result<void> check_append(const ReplicatedLog& log) const;
+    // It leads, and is not in read-only mode.
+    bool is_writable() const;
     // A PUB to this log was not committed in time: it takes nothing until something of it commits, the node is read-only
     // until something commits.
     void on_quorum_timeout(const ReplicatedLog& log);

@@ -14,6 +14,13 @@ namespace mortar {
 
 using wire::Op;
 
+namespace {
+
+// PUBs that share records cost little each, and a yield between them would give each part a sync of its own.
+constexpr int FRAMES_A_TURN_OF_PUBS = 512;
+
+}  // namespace
+
 Connection::Connection(SessionContext& context, SessionShared& shared, std::unique_ptr<Conn> conn)
     : context_(context),
       shared_(shared),
@@ -73,12 +80,11 @@ std::optional<ClientStatus> Connection::status() const {
 void Connection::read_requests(Fiber& fiber) {
     RequestReader reader(*conn_, context_.env.clock, context_.frame_budget, context_.frame_reserve,
                          shared_.skip_turns);
-    int frames_this_turn = 0;
     while (true) {
         const Result<void> room = wait_for_room(fiber);
         if (!room.ok()) return on_read_failed(reader.frames(), room.error());
-        if (++frames_this_turn >= FRAMES_A_TURN) {
-            frames_this_turn = 0;
+        if (++frames_this_turn_ >= FRAMES_A_TURN) {
+            frames_this_turn_ = 0;
             context_.env.scheduler.yield(fiber);
         }
         if (fiber.is_cancelled()) return;  // a full buffer gives frames without a wait
@@ -97,7 +103,8 @@ void Connection::read_requests(Fiber& fiber) {
         }
         if (!frame.ok()) return on_read_failed(reader.frames(), frame.error());
         has_published_ = connected_ && Op{frame->op} == Op::PUB;
-        handle_frame(fiber, *frame);
+        if (!has_published_ || !try_handle_pubs(fiber, frame->payload, reader.frames()))
+            handle_frame(fiber, *frame);
         reader.release();
         if (replies_->is_closing()) return begin_close();
     }
@@ -107,13 +114,11 @@ void Connection::read_requests(Fiber& fiber) {
 Result<void> Connection::wait_for_room(Fiber& fiber) {
     while (true) {
         const MonoTime deadline = connected_ ? NEVER : connect_deadline_;
-        const std::size_t outbox_max = connected_ ? OUTBOX_BYTES_MAX : PRE_CONNECT_OUTBOX_BYTES_MAX;
-        if (replies_->unanswered_count() >= UNANSWERED_COUNT_MAX ||
-            replies_->unanswered_bytes() >= UNANSWERED_BYTES_MAX) {
+        if (has_too_many_unanswered()) {
             MORTAR_TRY(replies_->answered().wait(fiber, deadline));
-        } else if (!outbox_.has_room(outbox_max) && !outbox_.is_finished()) {
+        } else if (is_outbox_full()) {
             MORTAR_TRY(outbox_.drained().wait(fiber, deadline));
-        } else if (has_published_ && context_.gate.pace().held_until() > MonoTime{}) {
+        } else if (is_held_by_pace()) {
             // Held back for a follower that catches up: what was sent keeps its place, and waits to be read.
             ProducePace& pace = context_.gate.pace();
             const Result<void> waited = pace.released().wait(fiber, pace.held_until());
@@ -122,6 +127,42 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
             return {};
         }
     }
+}
+
+bool Connection::has_too_many_unanswered() const {
+    return replies_->unanswered_count() >= UNANSWERED_COUNT_MAX ||
+           replies_->unanswered_bytes() >= UNANSWERED_BYTES_MAX;
+}
+
+bool Connection::is_outbox_full() const {
+    const std::size_t outbox_max = connected_ ? OUTBOX_BYTES_MAX : PRE_CONNECT_OUTBOX_BYTES_MAX;
+    return !outbox_.has_room(outbox_max) && !outbox_.is_finished();
+}
+
+bool Connection::is_held_by_pace() const {
+    return has_published_ && context_.gate.pace().held_until() > MonoTime{};
+}
+
+// Only PUBs that have arrived already are taken together, so none waits for another.
+bool Connection::try_handle_pubs(Fiber& fiber, ByteSpan first, wire::FrameReader& frames) {
+    if (!frames.has_complete_frame() || fiber.is_cancelled()) return false;
+    return dispatch_.try_handle_pubs(
+        NoSuspension(fiber), first,
+        [this, &frames](Publisher& publisher) { return take_next_pub(frames, publisher); });
+}
+
+// Nothing at the end of the turn, and wherever read_requests would wait or stop.
+std::optional<ByteSpan> Connection::take_next_pub(wire::FrameReader& frames, Publisher& publisher) {
+    const int frames_max =
+        publisher.admission().allows_batches() ? FRAMES_A_TURN_OF_PUBS : FRAMES_A_TURN;
+    if (replies_->is_closing() || frames_this_turn_ + 1 >= frames_max) return std::nullopt;
+    if (has_too_many_unanswered() || is_outbox_full() || is_held_by_pace()) return std::nullopt;
+    const std::optional<wire::FrameView> frame = frames.buffered_frame();
+    if (!frame || Op{frame->op} != Op::PUB) return std::nullopt;
+    if (!publisher.try_take_turn(record_bytes(0, frame->payload.size()))) return std::nullopt;
+    frames.skip_buffered();
+    ++frames_this_turn_;
+    return frame->payload;
 }
 
 // Meanwhile the connection is not read, so TCP slows its client down.

@@ -44,6 +44,11 @@ class Connection {
   private:
     void read_requests(Fiber& fiber);
     Result<void> wait_for_room(Fiber& fiber);
+    bool has_too_many_unanswered() const;
+    bool is_outbox_full() const;
+    bool is_held_by_pace() const;
+    bool try_handle_pubs(Fiber& fiber, ByteSpan first, wire::FrameReader& frames);
+    std::optional<ByteSpan> take_next_pub(wire::FrameReader& frames, Publisher& publisher);
     Result<void> wait_for_turn(Fiber& fiber, const wire::FrameView& frame);
     wire::ReadLimits read_limits(const wire::FrameReader& frames) const;
     void handle_frame(Fiber& fiber, const wire::FrameView& frame);
@@ -71,6 +76,7 @@ class Connection {
     Dispatch dispatch_;
     FiberId reader_;
     MonoTime connect_deadline_;
+    int frames_this_turn_ = 0;
     bool connected_ = false;
     bool has_published_ = false;  // by its latest frame
     bool closing_ = false;        // all that is unanswered is answered, then it ends

@@ -1,6 +1,7 @@
 #include "core/session/dispatch.h"
 
 #include <algorithm>
+#include <bitset>
 #include <utility>
 
 #include "core/fiber/deadline.h"
@@ -54,6 +55,22 @@ void restart_declares(auto& deadlines, std::uint64_t answered_slot, MonoTime now
         if (each.slot > answered_slot) each.at = now + REQUEST_TIMEOUT;
     }
 }
+
+// Estimates to how many partitions some PUBs go. Two of them may count as one.
+class PartitionCounter {
+  public:
+    void add(TopicId topic_id, PartitionIndex partition) {
+        constexpr std::size_t TOPIC_STRIDE = 131;
+        const std::size_t bit = (topic_id.value * TOPIC_STRIDE + partition.value) % seen_.size();
+        if (partition == ANY_PARTITION || !seen_[bit]) ++count_;
+        seen_[bit] = true;
+    }
+    int count() const { return count_; }
+
+  private:
+    std::bitset<4096> seen_;
+    int count_ = 0;
+};
 
 }  // namespace
 
@@ -132,11 +149,7 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
         case Op::PUB:
             return with(wire::decode_pub_of(version_, frame.payload, topic_ids_), allowed, reply,
                         [this, &serving](const wire::Pub& pub, Reply r) {
-                            const Result<void> may = access_->check_publish(pub.topic_id);
-                            if (!may.ok()) return r.error(may.error());
-                            if ((pub.flags & wire::PUB_FLAG_REPLAY) != 0)
-                                access_->audit_replay(pub.topic_id);
-                            handle_pub(serving->publisher, pub, std::move(r));
+                            start_pub(serving->publisher, pub, std::move(r));
                         });
         case Op::SUB:
             return with(wire::decode_sub(frame.payload, topic_ids_), allowed, reply,
@@ -209,6 +222,27 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
     MORTAR_UNREACHABLE();
 }
 
+bool Dispatch::try_handle_pubs(const NoSuspension& proof, ByteSpan first, const NextPub& next) {
+    if (!queue_.empty() || !context_.gate.check_publish().ok()) return false;
+    const std::shared_ptr<Serving> serving = enter();
+    end_waiting_pulls();
+    Publisher& publisher = serving->publisher;
+    publisher.publish_together(proof, [&] {
+        PartitionCounter partitions;
+        for (std::optional<ByteSpan> payload = first; payload; payload = next(publisher)) {
+            Reply reply = replies_->open(Op::PUB, wire::FRAME_HEAD_BYTES + payload->size());
+            with(wire::decode_pub_of(version_, *payload, topic_ids_), {}, reply,
+                 [&](const wire::Pub& pub, Reply r) {
+                     partitions.add(pub.topic_id, pub.partition);
+                     start_pub(publisher, pub, std::move(r));
+                 });
+            // Each takes a record, which costs as much as a lone PUB. The disk and the followers should start on these.
+            if (partitions.count() >= FRAMES_A_TURN) break;
+        }
+    });
+    return true;
+}
+
 // The subscriptions of a session end with the office that they were made in.
 std::shared_ptr<Serving> Dispatch::enter() {
     std::shared_ptr<Serving> serving = context_.gate.serving();
@@ -257,6 +291,13 @@ void Dispatch::handle_err(const wire::FrameView& frame) {
     }
     context_.env.log.warn("client_error", {{"code", std::to_string(err->code)},
                                            {"message", std::string(err->message)}});
+}
+
+void Dispatch::start_pub(Publisher& publisher, const wire::Pub& pub, Reply reply) {
+    const Result<void> may = access_->check_publish(pub.topic_id);
+    if (!may.ok()) return reply.error(may.error());
+    if ((pub.flags & wire::PUB_FLAG_REPLAY) != 0) access_->audit_replay(pub.topic_id);
+    handle_pub(publisher, pub, std::move(reply));
 }
 
 void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {

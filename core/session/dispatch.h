@@ -53,6 +53,11 @@ class Dispatch {
     const Access* access() const { return access_.get(); }
     // Any frame afterwards.
     void handle(Fiber& fiber, const wire::FrameView& frame);
+    // Gives the payload of a further PUB that can start without a wait. It stays valid until try_handle_pubs returns.
+    using NextPub = std::function<std::optional<ByteSpan>(Publisher&)>;
+    // Handles a PUB and those behind it without suspending, so that they can share records. False, and nothing is handled, if the
+    // first has to wait or the node takes no PUBs.
+    bool try_handle_pubs(const NoSuspension& proof, ByteSpan first, const NextPub& next);
     // The session is closed: what has not started by now never does, and nobody waits for it.
     void close();
     // Waiting PULLs end, so that what is behind them can leave.
@@ -78,6 +83,7 @@ class Dispatch {
     // The slot of a request; nothing when the frame was answered or was no request.
     bool open_request(const wire::FrameView& frame, Reply& reply);
     void handle_err(const wire::FrameView& frame);
+    void start_pub(Publisher& publisher, const wire::Pub& pub, Reply reply);
     void start_declare(const wire::Declare& declare, Reply reply);
     void start_sub(const wire::Sub& sub, Reply reply);
     void start_query(QueryRequest query, Reply reply);

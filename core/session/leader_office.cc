@@ -82,6 +82,7 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     term.check_append = [this](const Partition& log) { return replica_->check_append(log); };
     term.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
     term.check_lease = delivery.check_lease;
+    term.is_writable = [this] { return replica_->is_writable(); };
     term.pace = pace_.get();
     publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
     delivery.backlog_pace = &publisher_->backlog_pace();

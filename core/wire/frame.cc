@@ -116,12 +116,21 @@ Result<void> FrameReader::check_length(std::uint32_t frame_len_max) const {
                                                  ": send 1 to " + std::to_string(frame_len_max));
 }
 
-FrameView FrameReader::take_frame() {
+std::optional<FrameView> FrameReader::buffered_frame() const {
+    if (!has_complete_frame()) return std::nullopt;
+    return next_frame();
+}
+
+FrameView FrameReader::next_frame() const {
     const std::byte* frame = buffer_.get() + next_;
-    const std::uint32_t length = announced_len();
-    consume(LENGTH_BYTES + length);
     return {std::to_integer<std::uint8_t>(frame[LENGTH_BYTES]),
-            ByteSpan(frame + FRAME_HEAD_BYTES, length - 1)};
+            ByteSpan(frame + FRAME_HEAD_BYTES, announced_len() - 1)};
+}
+
+FrameView FrameReader::take_frame() {
+    const FrameView frame = next_frame();
+    consume(FRAME_HEAD_BYTES + frame.payload.size());
+    return frame;
 }
 
 Result<void> FrameReader::fill(Fiber& fiber, const ReadLimits& limits) {

@@ -17,6 +17,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 
 #include "core/env/net.h"
 #include "core/wire/messages.h"
@@ -64,7 +65,10 @@ class FrameReader {
 
     // The next frame. Ends the borrow of the frame before.
     Result<FrameView> read(Fiber& fiber, const ReadLimits& limits);
-    // Ends that borrow now, and frees a buffer that has grown for a large frame.
+    // The next frame, if all of it is buffered. It stays the next until skip_buffered. Neither ends the borrow of earlier frames.
+    std::optional<FrameView> buffered_frame() const;
+    void skip_buffered() { (void)take_frame(); }
+    // Ends every borrow now, and frees a buffer that has grown for a large frame.
     void release_frame();
 
     // For decoding a frame piece by piece after BAD_LENGTH: the next bytes, at most CAPACITY_BYTES_STEADY. They stay valid until
@@ -106,6 +110,7 @@ class FrameReader {
     std::size_t unread_bytes() const { return end_ - next_; }
     std::uint32_t announced_len() const;  // of the frame at next_, whose length must be there
     Result<void> check_length(std::uint32_t frame_len_max) const;
+    FrameView next_frame() const;
     FrameView take_frame();
     Result<void> fill(Fiber& fiber, const ReadLimits& limits);
     Result<void> receive(Fiber& fiber, const ReadLimits& limits);

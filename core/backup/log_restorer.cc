@@ -23,6 +23,7 @@ Result<void> LogRestorer::add_start(Fiber& fiber, ByteSpan payload) {
 Result<void> LogRestorer::open(Fiber& fiber) {
     LogOptions options;
     options.segment_max_bytes = segment_max_bytes_;
+    options.writes_blocks = encoding_ == WindowEncoding::PACKED;  // from storage format 4 on
     log_ = MORTAR_TRY(PartitionLog::open(fiber, env_, partition_folder(key_), log_name(key_),
                                          options, std::make_shared<TailBudget>()));
     log_->set_on_flushed([this] { flushed_.notify_all(); });

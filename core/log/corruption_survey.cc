@@ -13,15 +13,15 @@ Result<void> add_epoch_runs(Fiber& fiber, Segment& segment, Sequence last,
     while (expected <= last) {
         auto found = MORTAR_TRY(scan.next(fiber, expected));
         if (!found) found = MORTAR_TRY(scan.search(fiber, expected, last, false, UINT64_MAX));
-        if (!found) break;
+        if (!found || found->record.last() > last) break;
         const LeaderEpoch leader_epoch = found->record.leader_epoch;
         const Sequence sequence = found->record.sequence;
         while (!runs.empty() && runs.back().leader_epoch > leader_epoch)
             runs.pop_back();
         if (runs.empty() || runs.back().leader_epoch < leader_epoch)
             runs.push_back({leader_epoch, sequence, sequence});
-        runs.back().last = sequence;
-        expected = sequence.next();
+        runs.back().last = found->record.last();
+        expected = found->record.last().next();
     }
     return {};
 }

@@ -42,6 +42,14 @@ std::optional<IndexEntry> SparseIndex::find(Sequence sequence) const {
     return *(next - 1);
 }
 
+std::optional<IndexEntry> SparseIndex::find(Sequence sequence, std::uint64_t before_offset) const {
+    const auto next = std::ranges::partition_point(entries_, [&](const IndexEntry& entry) {
+        return entry.sequence <= sequence && entry.file_offset < before_offset;
+    });
+    if (next == entries_.begin()) return std::nullopt;
+    return *(next - 1);
+}
+
 void SparseIndex::remove(Sequence sequence) {
     const auto found = std::lower_bound(entries_.begin(), entries_.end(), sequence, before);
     if (found != entries_.end() && found->sequence == sequence) entries_.erase(found);

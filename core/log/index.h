@@ -31,6 +31,8 @@ class SparseIndex {
     bool add(const IndexEntry& entry);
     // The last entry at or before sequence.
     std::optional<IndexEntry> find(Sequence sequence) const;
+    // The last such entry whose record also starts before the offset.
+    std::optional<IndexEntry> find(Sequence sequence, std::uint64_t before_offset) const;
     void remove(Sequence sequence);
     // True when there were any.
     bool remove_behind(Sequence sequence);

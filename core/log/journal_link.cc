@@ -9,8 +9,12 @@
 namespace mortar {
 
 JournalLink::JournalLink(Journal* journal, PartitionKey log, LogWriter& writer,
-                         std::function<void()> on_durable)
-    : journal_(journal), log_(log), writer_(writer), on_durable_(std::move(on_durable)) {}
+                         std::function<void()> on_durable, bool writes_blocks)
+    : journal_(journal),
+      log_(log),
+      writer_(writer),
+      on_durable_(std::move(on_durable)),
+      writes_blocks_(writes_blocks) {}
 
 JournalLink::~JournalLink() {
     detach();
@@ -21,7 +25,7 @@ bool JournalLink::is_enabled() const {
 }
 
 bool JournalLink::writes_blocks() const {
-    return journal_ != nullptr && journal_->features().block_layout;
+    return journal_ == nullptr ? writes_blocks_ : journal_->features().block_layout;
 }
 
 std::shared_ptr<CheckpointBudget> JournalLink::checkpoint_budget() const {
@@ -55,9 +59,9 @@ void JournalLink::prepare_append() {
 
 void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& appended) {
     if (entry_ == nullptr) return;
-    unstored_.push_back({appended.bytes, appended.chunk, record.leader_epoch, appended.mark});
     MORTAR_ASSERT(!is_cutting_ &&
-                  unstored_.size() == sequence_distance(stored().last, record.last));
+                  record.last > (unstored_.empty() ? stored() : unstored_.back().end).last);
+    unstored_.push_back({appended.bytes, appended.chunk, record, appended.mark});
     if (record.last <= durable().last) {
         durable_mark_ = appended.mark;
     } else if (is_enabled()) {
@@ -68,7 +72,7 @@ void JournalLink::on_appended(const LogEnd& record, const LogWriter::Appended& a
 void JournalLink::on_stored(const LogEnd& end) {
     MORTAR_ASSERT(end.last >= stored().last);
     if (entry_ != nullptr) {
-        const auto count = static_cast<std::ptrdiff_t>(sequence_distance(stored().last, end.last));
+        const auto count = static_cast<std::ptrdiff_t>(count_through(end.last));
         unstored_.erase(unstored_.begin(), unstored_.begin() + count);
         if (unstored_.empty() && writer_.is_deferred()) unstored_.shrink_to_fit();
     }
@@ -108,14 +112,14 @@ void JournalLink::close(Fiber& fiber) {
 
 void JournalLink::detach() {
     if (entry_ == nullptr) return;
-    if (first_pending() > 0 && !unstored_.empty()) entry_->backlog.push_back(copy_unstored());
+    if (first_pending() > 0) entry_->backlog.push_back(copy_unstored());
     unstored_ = {};
     std::exchange(entry_, nullptr)->link = nullptr;
     journal_->on_detached(*this);
 }
 
 JournalSection JournalLink::copy_unstored() const {
-    const std::size_t count = std::min(first_pending(), unstored_.size());
+    const std::size_t count = first_pending();
     MORTAR_ASSERT(count > 0);
     const auto bytes = std::make_shared<ByteVector>();
     for (const Unstored& record : std::span(unstored_).first(count))
@@ -123,8 +127,10 @@ JournalSection JournalLink::copy_unstored() const {
     return {log_, cut_id(), stored(), durable(), *bytes, bytes};
 }
 
-std::size_t JournalLink::first_pending() const {
-    return sequence_distance(stored().last, durable().last);
+std::size_t JournalLink::count_through(Sequence last) const {
+    const auto later = std::ranges::partition_point(
+        unstored_, [last](const Unstored& record) { return record.end.last <= last; });
+    return static_cast<std::size_t>(later - unstored_.begin());
 }
 
 std::size_t JournalLink::describe_pending(JournalSection& section, std::size_t bytes_max) const {
@@ -134,14 +140,14 @@ std::size_t JournalLink::describe_pending(JournalSection& section, std::size_t b
     for (const Unstored& record : std::span(unstored_).subspan(first_pending())) {
         if (bytes > 0 && bytes + record.bytes.size() > bytes_max) break;
         bytes += record.bytes.size();
-        section.last = {section.last.last.next(), record.leader_epoch};
+        section.last = record.end;
     }
     return bytes;
 }
 
 void JournalLink::copy_pending(const JournalSection& section, std::byte* to) const {
-    const std::size_t count = sequence_distance(section.previous.last, section.last.last);
-    for (const Unstored& record : std::span(unstored_).subspan(first_pending(), count))
+    const std::size_t count = count_through(section.last.last);
+    for (const Unstored& record : std::span(unstored_).first(count).subspan(first_pending()))
         to = std::copy(record.bytes.begin(), record.bytes.end(), to);
 }
 
@@ -150,16 +156,18 @@ void JournalLink::on_journaled(const JournalSection& section) {
     // V3: a record counts as synced only if all before it do.
     MORTAR_ASSERT(section.previous.last <= durable().last);
     progress_.durable = section.last;
-    MORTAR_ASSERT(first_pending() <= unstored_.size());
-    durable_mark_ = unstored_[first_pending() - 1].mark;
+    const std::size_t count = first_pending();
+    MORTAR_ASSERT(count > 0 && unstored_[count - 1].end == section.last);
+    durable_mark_ = unstored_[count - 1].mark;
     publish_progress();
     on_durable_();
 }
 
 bool JournalLink::is_deferred(Sequence through) const {
-    const std::uint64_t count = sequence_distance(stored().last, std::min(through, durable().last));
-    MORTAR_ASSERT(count > 0 && count <= unstored_.size());
-    return writer_.is_deferred(unstored_[count - 1].mark);
+    const Sequence last = std::min(through, durable().last);
+    const std::size_t index = count_through(Sequence(last.value - 1));
+    MORTAR_ASSERT(last > stored().last && index < unstored_.size());
+    return writer_.is_deferred(unstored_[index].mark);
 }
 
 void JournalLink::publish_progress() {

@@ -20,8 +20,9 @@ class Journal;
 class JournalLink {
   public:
     // journal may be null. on_durable is called when the journal has advanced durable().
+    // writes_blocks: see LogOptions.
     JournalLink(Journal* journal, PartitionKey log, LogWriter& writer,
-                std::function<void()> on_durable);
+                std::function<void()> on_durable, bool writes_blocks = false);
     ~JournalLink();
     JournalLink(const JournalLink&) = delete;
     JournalLink& operator=(const JournalLink&) = delete;
@@ -74,12 +75,14 @@ class JournalLink {
     struct Unstored {
         ByteSpan bytes;
         std::shared_ptr<WriteChunk> chunk;
-        LeaderEpoch leader_epoch;
+        LogEnd end;
         std::uint64_t mark = 0;
     };
 
+    // How many of unstored_ end at or before this sequence.
+    std::size_t count_through(Sequence last) const;
     // Of the first record that is not durable, in unstored_.
-    std::size_t first_pending() const;
+    std::size_t first_pending() const { return count_through(durable().last); }
     void publish_progress();
     void detach();
 
@@ -87,6 +90,7 @@ class JournalLink {
     PartitionKey log_;
     LogWriter& writer_;
     std::function<void()> on_durable_;
+    bool writes_blocks_;
     JournalEntry* entry_ = nullptr;  // while attached
     LogProgress progress_;
     std::vector<Unstored> unstored_;

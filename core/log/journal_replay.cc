@@ -53,11 +53,11 @@ JournalReplay::Records JournalReplay::after(const LogEnd& end) const {
         LogEnd previous = section->previous;
         for (ByteSpan rest = section->records; !rest.empty();) {
             const Result<Record> record = parse_record(rest);
-            if (!record.ok()) break;
+            if (!record.ok() || record->sequence != previous.last.next()) break;
             const ByteSpan bytes = rest.first(record_bytes(*record));
             rest = rest.subspan(bytes.size());
             const bool continues = previous == found.end;
-            previous = {record->sequence, record->leader_epoch};
+            previous = {record->last(), record->leader_epoch};
             if (!continues) continue;
             found.records.push_back(bytes);
             found.end = previous;

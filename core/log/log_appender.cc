@@ -24,7 +24,7 @@ Result<Sequence> LogAppender::append(const Record& record) {
     numbered.sequence = last_.last.next();
     MORTAR_ASSERT(numbered.leader_epoch >= last_.leader_epoch);
     encode_record_at(MORTAR_TRY(space_for(numbered)), numbered);
-    return numbered.sequence;
+    return numbered.last();
 }
 
 Result<void> LogAppender::append_bytes(ByteSpan records,
@@ -48,15 +48,15 @@ Result<MutableByteSpan> LogAppender::space_for(const Record& record) {
     link_.prepare_append();
     Segment& segment = roller_.make_room(record.sequence, size_bytes);
     const LogWriter::Appended appended =
-        MORTAR_TRY(writer_.append_space(size_bytes, record.sequence.value));
+        MORTAR_TRY(writer_.append_space(size_bytes, record.last().value));
     const std::uint64_t end_offset = appended.file_offset + size_bytes;
-    last_ = {record.sequence, record.leader_epoch};
+    last_ = {record.last(), record.leader_epoch};
     segment.note_record(record, appended.file_offset);
     segment.set_size(end_offset);
-    cache_.add(record.sequence, appended);
+    cache_.add(record.sequence, record.last(), appended);
     link_.on_appended(last_, appended);
     unstored_.push_back(
-        {{record.sequence, record.leader_epoch, &segment, end_offset}, appended.mark, size_bytes});
+        {{record.last(), record.leader_epoch, &segment, end_offset}, appended.mark, size_bytes});
     return appended.bytes;
 }
 
@@ -65,7 +65,7 @@ Result<std::vector<Record>> LogAppender::parse_next(ByteSpan records) const {
     LogEnd previous = last_;
     while (!records.empty()) {
         const Record record = MORTAR_TRY(parse_next_record(records, previous, status_.name()));
-        previous = {record.sequence, record.leader_epoch};
+        previous = {record.last(), record.leader_epoch};
         records = records.subspan(record_bytes(record));
         next.push_back(record);
     }
@@ -76,7 +76,7 @@ StoredRecords LogAppender::collect_stored() {
     StoredRecords collected;
     while (!unstored_.empty() && unstored_.front().mark <= writer_.flushed_mark()) {
         const Unstored& record = unstored_.front();
-        MORTAR_ASSERT(record.end.sequence == stored_.sequence.next());
+        MORTAR_ASSERT(record.end.sequence > stored_.sequence);
         if (stored_.segment != nullptr && stored_.segment != record.end.segment) {
             collected.full_segments.push_back(stored_);
             // No checkpoint will close it soon.

@@ -10,8 +10,7 @@ namespace mortar {
 template <class Batch, class ReadCached>
 Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
                                  std::uint64_t max_bytes, const ReadCached& read_cached,
-                                 Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
-                                                                  std::uint64_t)) {
+                                 Result<Batch> (Segment::*stored)(Fiber&, const SegmentRead&)) {
     MORTAR_ASSERT(from.value > 0 && from <= through);
     const std::uint64_t truncation_count = segments_.truncation_count();
     const auto was_truncated = [&] { return segments_.truncation_count() != truncation_count; };
@@ -20,7 +19,8 @@ Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
         if (from <= segments_.trimmed().last) return trimmed_error(from);
         if (appender_.cache().holds(from)) {
             Result<Batch> batch = read_cached();
-            if (batch.is(ErrorCode::CHECKSUM_MISMATCH)) mark_corrupt(from, batch.error());
+            if (batch.is(ErrorCode::CHECKSUM_MISMATCH))
+                mark_corrupt(appender_.cache().record_start(from), batch.error());
             return batch;
         }
         if (from > appender_.stored().sequence) {
@@ -38,9 +38,10 @@ Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
         const SegmentList::Found found = segments_.find(from);
         MORTAR_ASSERT(found.segment != nullptr);
         Segment& segment = *found.segment;
-        const Sequence last = found.last_at_most(std::min(through, appender_.stored().sequence));
+        const Sequence last = found.last_at_most(appender_.stored().sequence);
         segments_.touch(segment);
-        Result<Batch> batch = (segment.*stored)(fiber, from, last, max_bytes);
+        Result<Batch> batch =
+            (segment.*stored)(fiber, {from, std::min(through, last), max_bytes, last});
         if (was_truncated()) break;
         if (batch.ok()) return batch;
         if (segments_.is_being_removed(segment)) break;
@@ -71,8 +72,12 @@ Result<LeaderEpoch> LogReader::epoch_at(Fiber& fiber, Sequence sequence) {
     for (const LogEnd& known : {appender_.claimed_end(), segments_.trimmed()}) {
         if (sequence == known.last) return known.leader_epoch;
     }
+    return MORTAR_TRY(record_end(fiber, sequence)).leader_epoch;
+}
+
+Result<LogEnd> LogReader::record_end(Fiber& fiber, Sequence sequence) {
     const RecordBytes one = MORTAR_TRY(read_bytes(fiber, sequence, sequence, 1));
-    return MORTAR_TRY(parse_record(one.parts.front())).leader_epoch;
+    return LogEnd{one.last, MORTAR_TRY(parse_record(one.parts.front())).leader_epoch};
 }
 
 Result<LogStart> LogReader::read_start(Fiber& fiber) {
@@ -98,14 +103,14 @@ Result<Scrubbed> LogReader::scrub(Fiber& fiber, Sequence from, std::uint64_t max
     const Result<void> head =
         from == segment.base_sequence() ? scrub_head(fiber, segment) : Result<void>();
     if (!head.ok() && !head.is(ErrorCode::NOT_FOUND)) return head.error();
-    const Result<RecordBytes> batch = segment.read_bytes(fiber, from, last, max_bytes);
+    const Result<RecordBytes> batch = segment.read_bytes(fiber, {from, last, max_bytes, last});
     if (!was_open) segment.close_file();
     if (segments_.truncation_count() != truncation_count ||
         (!batch.ok() && segments_.is_being_removed(segment)))
         return truncated_error(from);
     if (!batch.ok()) return on_read_failed(segment, batch.error());
-    MORTAR_ASSERT(batch->first == from && batch->last <= last);
-    return Scrubbed{batch->last, sequence_distance(from, batch->last.next()), batch->size_bytes};
+    MORTAR_ASSERT(batch->first <= from && batch->last <= last);
+    return Scrubbed{batch->last, batch->record_count, batch->size_bytes};
 }
 
 // A read error has passed, or a file is back. Recovery decides what the log holds then.
@@ -123,14 +128,15 @@ void LogReader::reopen_if_readable(Fiber& fiber, Sequence corrupt_from) {
 }
 
 bool LogReader::is_readable(Fiber& fiber, Sequence sequence) {
-    const std::shared_ptr<Segment> segment = segments_.find(sequence).segment;
+    const auto [segment, last] = segments_.find(sequence);
     if (segment == nullptr) return false;
     segment->close_file();
     if (!scrub_head(fiber, *segment).ok()) return false;
     // The padding before the record counts too.
     const Sequence from = std::max(segment->base_sequence(), Sequence(sequence.value - 1));
-    const Result<RecordBytes> read = segment->read_bytes(fiber, from, sequence, UINT64_MAX);
-    return read.ok() && read->last == sequence;
+    const Result<RecordBytes> read = segment->read_bytes(
+        fiber, {from, sequence, UINT64_MAX, last.value_or(appender_.claimed_end().last)});
+    return read.ok() && read->last >= sequence;
 }
 
 // Whatever the file says now, this program wrote and synced a head that it can read.

@@ -27,6 +27,8 @@ class LogReader {
     Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                    std::uint64_t max_bytes);
     Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence);
+    // Of the record that covers the sequence.
+    Result<LogEnd> record_end(Fiber& fiber, Sequence sequence);
     Result<LogStart> read_start(Fiber& fiber);
     Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes);
 
@@ -34,8 +36,7 @@ class LogReader {
     template <class Batch, class ReadCached>
     Result<Batch> read_as(Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
                           const ReadCached& read_cached,
-                          Result<Batch> (Segment::*stored)(Fiber&, Sequence, Sequence,
-                                                           std::uint64_t));
+                          Result<Batch> (Segment::*stored)(Fiber&, const SegmentRead&));
     bool is_readable(Fiber& fiber, Sequence sequence);
     void reopen_if_readable(Fiber& fiber, Sequence corrupt_from);
     Result<void> scrub_head(Fiber& fiber, Segment& segment);

@@ -27,6 +27,11 @@ Error LogStatus::corrupt_error() const {
                       name_ + ": damaged from " + std::to_string(corrupt_from_->value));
 }
 
+Error LogStatus::inside_record_error(Sequence through) const {
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      name_ + ": no record ends at sequence " + std::to_string(through.value));
+}
+
 bool LogStatus::is_truncating() const {
     return phase_ == Phase::TRUNCATING || phase_ == Phase::TRUNCATING_BEFORE_CLOSE;
 }

@@ -29,6 +29,8 @@ class LogStatus {
     Result<void> check_writable() const;
     Error closed_error() const { return make_error(ErrorCode::LOG_CLOSED, name_); }
     Error corrupt_error() const;
+    // INVALID_ARGUMENT, for a truncation or a trim.
+    Error inside_record_error(Sequence through) const;
 
     bool is_truncating() const;
     bool is_closing() const;

@@ -44,7 +44,9 @@ class LogOnDisk final : public PartitionLog {
         : env_(env),
           recovered_bytes_(recovered.read_bytes),
           writer_(env, name),
-          link_(options.journal, options.key, writer_, [this] { on_durable(); }),
+          link_(
+              options.journal, options.key, writer_, [this] { on_durable(); },
+              options.writes_blocks),
           status_(env.log, name, writer_, corruption_of(recovered), [this] { notify_owner(); }),
           segments_(env.disk, std::move(folder), recovered.trimmed, recovered.segments,
                     recovered.truncation_points),
@@ -264,8 +266,8 @@ Result<std::unique_ptr<PartitionLog>> PartitionLog::open(Fiber& fiber, Env& env,
         // meanwhile, the next recovery must not infer from those records that the name is.
         options.journal->table().at(options.key).progress.stored = {};
     }
-    journaled.writes_blocks =
-        options.journal != nullptr && options.journal->features().block_layout;
+    journaled.writes_blocks = options.journal == nullptr ? options.writes_blocks
+                                                         : options.journal->features().block_layout;
     // Like a read, recovery holds a record of the largest size in memory.
     Quota::Claim memory(options.shared.disk_reads, 1);
     MORTAR_TRY(memory.wait(fiber));

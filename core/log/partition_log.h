@@ -1,6 +1,7 @@
 // partition_log: the segments of one partition as one log: append, read, recover, cut.
 // Shape:    sequences are dense after trimmed(), leader_epochs do not fall. Segments roll at segment_max_bytes; a checkpoint (MMQC)
 //           bounds recovery.
+//           A record may cover many sequences. Every end, start and segment base lies between two records.
 //           cut removes records at the end (tail_truncator.h), trim at the start (prefix_trimmer.h).
 //           With an enabled journal, records are durable
 //           there first and reach their segment later (journal.h).
@@ -67,6 +68,8 @@ struct LogOptions {
     PartitionKey key = {};       // in the journal
     bool is_replicated = true;
     SharedLogMemory shared = {};
+    // For a log without a journal to name the format. Records with a span need the block layout.
+    bool writes_blocks = false;
 };
 
 class TailBudget;
@@ -90,13 +93,14 @@ class PartitionLog {
                                                       std::string name, LogOptions options,
                                                       std::shared_ptr<TailBudget> tail_budget);
 
-    // Assigns last_sequence() + 1, queues the bytes for the writer. record.sequence is ignored.
+    // Assigns last_sequence() + 1, queues the bytes for the writer. record.sequence is ignored. Returns the record's last sequence.
     virtual Result<Sequence> append(const Record& record) = 0;
     // Records of a leader as they stand in its log. on_record: of each, after all were found good.
     virtual Result<void> append_bytes(ByteSpan records,
                                       const std::function<void(const Record&)>& on_record) = 0;
     virtual Sequence last_sequence() const = 0;
     // last_sequence() and its epoch; of a log that was opened faulty the last record that it once held for certain.
+    // If nothing says how far a lost record reached, that is its first sequence.
     virtual LogEnd end() const = 0;
     // For the next open, once this one has ended: what was synced is not forgotten with the object.
     virtual KnownSynced known_synced() const = 0;
@@ -111,10 +115,10 @@ class PartitionLog {
         std::function<Result<void>(Fiber&, Sequence through)> save) = 0;
     // Set when a write or sync failed: nothing more is appended or flushed.
     virtual const std::optional<Error>& failure() const = 0;
-    // Set when records at or above this sequence are damaged though known durable.
+    // Set when records at or above this sequence are damaged though known durable. It is the first sequence of a record.
     virtual std::optional<Sequence> faulty_from() const = 0;
 
-    // Records from `from` on, at most through `through` (<= flushed_sequence()), about max_bytes (at least one record).
+    // The whole records that cover `from` to `through` (<= flushed_sequence()), about max_bytes (at least one record).
     // Verified by checksum and sequence. Served from the tail cache when it holds them, else from the page cache.
     // CHECKSUM_MISMATCH when bytes on disk are not those written: the log is faulty from then on. NOT_FOUND when the log was
     // cut meanwhile, wherever.
@@ -124,7 +128,7 @@ class PartitionLog {
     // What is not flushed is not verified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                            std::uint64_t max_bytes) = 0;
-    // Of the record; errors as of read_bytes.
+    // Of the record that covers the sequence; errors as of read_bytes.
     virtual Result<LeaderEpoch> epoch_at(Fiber& fiber, Sequence sequence) = 0;
     virtual LogStats stats() const = 0;
     // While faulty_from() is set; what replaces it is written by segment_rewrite.h, after close.
@@ -137,6 +141,7 @@ class PartitionLog {
 
     // Takes away what stands behind keep_through (<= last_sequence()). Nobody else appends meanwhile.
     // DAMAGED if a record that would stay is corrupt or its file is gone. The log is then faulty, and no file has changed.
+    // INVALID_ARGUMENT if no record ends there. The log then stays as it is.
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
     // Flushes all and writes a checkpoint, or with a journal the manifest: what turns out bad later is damage. LOG_CLOSED, DAMAGED,
     // those of Disk.
@@ -150,9 +155,10 @@ class PartitionLog {
     virtual Sequence plan_trim(Sequence through) = 0;
     // As plan_trim, but the log may start inside a segment, whose rest trim then copies. No further record is added to that one.
     virtual Sequence plan_split(Sequence through) = 0;
-    // How much of the first segment's file precedes the end of this record; 0 if it is not there. Fails while the log is not writable.
+    // How much of the first segment's file a split at or before this sequence frees; 0 if it is not there.
+    // Fails while the log is not writable.
     virtual Result<std::uint64_t> bytes_through(Fiber& fiber, Sequence through) = 0;
-    // through: committed, and from plan_trim or plan_split. LOG_CLOSED, DAMAGED, those of Disk.
+    // through: committed, and from plan_trim or plan_split. INVALID_ARGUMENT if no record ends there; LOG_CLOSED, DAMAGED, those of Disk.
     // An error may leave files before the new start. Another call with the same sequence removes them.
     virtual Result<void> trim(Fiber& fiber, Sequence through, ByteVector state) = 0;
     // Oldest first.

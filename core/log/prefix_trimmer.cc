@@ -86,7 +86,8 @@ Result<void> PrefixTrimmer::trim_inside_segment(Fiber& fiber, Sequence through, 
     // The newest segment can be copied only if it takes no more records.
     if (!old.last && !roller_.is_roll_requested()) return changed_error();
     MORTAR_TRY(appender_.flush(fiber));
-    const LogEnd start{through, MORTAR_TRY(reader_.epoch_at(fiber, through))};
+    const LogEnd start = MORTAR_TRY(reader_.record_end(fiber, through));
+    if (start.last != through) return status_.inside_record_error(through);
     SegmentSplit split(env_, segments_.directory(), {start, std::move(state)}, last,
                        roller_.new_layout(through.next()).has_blocks());
     MORTAR_TRY(split.prepare(fiber, reader_, [this] { return status_.check_writable(); }));
@@ -120,7 +121,9 @@ Result<std::uint64_t> PrefixTrimmer::bytes_through(Fiber& fiber, Sequence throug
     const std::shared_ptr<Segment> segment = segments_.find(through).segment;
     if (segment == nullptr || segment != segments_.all().front()) return 0;
     const auto found = MORTAR_TRY(locate_quietly(fiber, segment, through));
-    return found ? found->end_offset : 0;
+    if (!found) return 0;
+    if (found->last == through) return found->end_offset;
+    return found->first == segment->base_sequence() ? 0 : found->file_offset;
 }
 
 Result<std::vector<SegmentExtent>> PrefixTrimmer::pieces(Fiber& fiber, std::uint64_t piece_bytes) {

@@ -61,10 +61,18 @@ struct FixedPart {
         if (flags != flags_of(RecordKind{kind}, key_len, extensions_len)) return "flags do not fit";
         if (kind > static_cast<std::uint8_t>(RecordKind::GAP)) return "unknown kind";
         if (has_span(RecordKind{kind}) && key_len != RECORD_SPAN_BYTES) return "no span";
+        if (RecordKind{kind} == RecordKind::GAP && (value_len != 0 || producer_id != 0))
+            return "a gap has a value or a producer";
         if (sequence == 0) return "sequence 0";
         return nullptr;
     }
 };
+
+bool is_span_in_range(const Record& record) {
+    if (record.span == 0 || record.span > UINT64_MAX - record.sequence.value) return false;
+    return record.kind == RecordKind::GAP ? record.last() <= GAP_LAST_MAX
+                                          : record.span <= BATCH_SPAN_MAX;
+}
 
 }  // namespace
 
@@ -112,6 +120,13 @@ bool looks_like_record(ByteSpan bytes) {
     return bytes.size() >= RECORD_FIXED_BYTES && FixedPart(bytes).contradiction() == nullptr;
 }
 
+std::uint64_t unverified_span(ByteSpan bytes) {
+    if (bytes.size() < RECORD_FIXED_BYTES + RECORD_SPAN_BYTES ||
+        !has_span(RecordKind{FixedPart(bytes).kind}) || !looks_like_record(bytes))
+        return 1;
+    return std::max<std::uint64_t>(load_be<std::uint64_t>(&bytes[RECORD_FIXED_BYTES]), 1);
+}
+
 Result<Record> parse_record(ByteSpan bytes) {
     if (bytes.size() < RECORD_LEN_FIELD_BYTES) return make_error(ErrorCode::TORN_TAIL, "no length");
     const std::uint32_t record_len = load_be<std::uint32_t>(bytes.data());
@@ -144,7 +159,7 @@ Result<Record> parse_record(ByteSpan bytes) {
     if (has_span(record.kind)) {
         record.span = load_be<std::uint64_t>(record.key.data());
         record.key = {};
-        if (record.span == 0 || record.span > UINT64_MAX - fixed.sequence)
+        if (!is_span_in_range(record))
             return make_error(ErrorCode::CHECKSUM_MISMATCH, "span out of range");
     }
     return record;

@@ -38,6 +38,9 @@ constexpr bool has_span(RecordKind kind) {
     return kind >= RecordKind::KAFKA_BATCH;
 }
 inline constexpr std::size_t RECORD_SPAN_BYTES = 8;
+inline constexpr std::uint64_t BATCH_SPAN_MAX = std::uint64_t{1} << 31;
+// No gap ends later, so a log never reaches 2^63. Kafka's offsets are signed, and votes use the top bit.
+inline constexpr Sequence GAP_LAST_MAX{std::uint64_t{1} << 62};
 
 struct Record {
     Sequence sequence;
@@ -76,5 +79,7 @@ Result<Record> parse_record(ByteSpan bytes);
 // Could a record start here? Looks at the fixed part only, at no checksum: a cheap filter before parse_record.
 // False when bytes are fewer than the fixed part.
 bool looks_like_record(ByteSpan bytes);
+// The span that the start of a corrupt record states, or else 1. Only the sequence of the next record can confirm it.
+std::uint64_t unverified_span(ByteSpan bytes);
 
 }  // namespace mortar

@@ -57,14 +57,21 @@ struct RecordBytes {
     std::vector<ByteSpan> parts;
     std::vector<std::shared_ptr<const void>> owners;
     std::size_t size_bytes = 0;
+    std::size_t record_count = 0;
 
-    // The next record.
+    // The next record, which covers these sequences.
+    template <class Owner>
+    void add(Sequence from, Sequence through, ByteSpan record,
+             const std::shared_ptr<Owner>& owner) {
+        if (parts.empty()) first = from;
+        last = through;
+        size_bytes += record.size();
+        ++record_count;
+        append_part(parts, owners, record, owner);
+    }
     template <class Owner>
     void add(Sequence sequence, ByteSpan record, const std::shared_ptr<Owner>& owner) {
-        if (parts.empty()) first = sequence;
-        last = sequence;
-        size_bytes += record.size();
-        append_part(parts, owners, record, owner);
+        add(sequence, sequence, record, owner);
     }
 };
 

@@ -287,7 +287,7 @@ class Recovery {
         const LogEnd end{Sequence(next_.value - 1), log_.last_leader_epoch};
         if (end == confirmed.claimed() || end.last < listed_.back().base_sequence) return;
         MORTAR_SOMETIMES(true, "log: it may end with truncated records");
-        found_damage(end.last,
+        found_damage(last_record_start_,
                      "its checkpoint is lost, and its last records may be truncated ones");
     }
 
@@ -331,13 +331,15 @@ class Recovery {
         const std::size_t holder = segment_of(last_durable);
         if (!listed_[holder].has_head) return {};
         const auto last = MORTAR_TRY(log_.segments[holder]->locate(fiber, last_durable));
-        if (!last || last->end_offset != SEGMENT_HEAD_BYTES + checkpoint->durable_offset) {
+        if (!last || last->last != last_durable ||
+            last->end_offset != SEGMENT_HEAD_BYTES + checkpoint->durable_offset) {
             MORTAR_SOMETIMES(true, "log: checkpoint does not fit, all is read");
             return {};
         }
         segment_ = holder;
         next_ = checkpoint->next_sequence;
         place_ = last->end_offset;
+        last_record_start_ = last->first;
         log_.last_leader_epoch = last->leader_epoch;
         return {};
     }
@@ -360,15 +362,18 @@ class Recovery {
         while (next_ < end && listed_[segment_].has_head) {
             const auto found = MORTAR_TRY(scan.next(fiber, next_));
             if (!found) break;
+            // It overlaps the next segment, so one of the two files is from another history of the log.
+            if (found->record.last() >= end) break;
             segment.note_record(found->record, found->file_offset);
             log_.last_leader_epoch = found->record.leader_epoch;
             if (found->batch_offset) {
                 batch_first_ = next_;
                 batch_place_ = *found->batch_offset;
             }
-            next_ = next_.next();
+            last_record_start_ = next_;
+            next_ = found->record.last().next();
+            place_ = found->end_offset;
         }
-        place_ = scan.place();
         // In a segment without a record the last one ended in the segment before.
         if (next_ > listed_[segment_].base_sequence) {
             log_.end_segment = segment_;
@@ -498,10 +503,11 @@ class Recovery {
     Result<ByteVector> read_batch(Fiber& fiber, Segment& segment) {
         RecordScan scan = MORTAR_TRY(segment.scan(fiber, batch_place_));
         ByteVector records;
-        for (Sequence sequence = batch_first_; sequence < next_; sequence = sequence.next()) {
+        for (Sequence sequence = batch_first_; sequence < next_;) {
             const auto found = MORTAR_TRY(scan.next(fiber, sequence));
             if (!found) return make_error(ErrorCode::IO_ERROR, segment.path() + ": reads differ");
-            encode_record(records, found->record);
+            ByteWriter(records).bytes(found->bytes);
+            sequence = found->record.last().next();
         }
         log_.read_bytes += scan.bytes_read();
         return records;
@@ -551,7 +557,7 @@ class Recovery {
                     scan.search(fiber, expected, Sequence(UINT64_MAX), false, UINT64_MAX));
             if (!found) break;
             log_.last_leader_epoch = found->record.leader_epoch;
-            expected = found->record.sequence.next();
+            expected = found->record.last().next();
             claim(expected);
         }
         claim_known();
@@ -583,6 +589,7 @@ class Recovery {
     std::vector<Listed> listed_;  // as log_.segments
     std::size_t segment_ = 0;     // being walked
     Sequence next_{1};            // expected at place_
+    Sequence last_record_start_;  // of the record that ends before next_
     std::uint64_t place_ = SEGMENT_HEAD_BYTES;
     Sequence batch_first_{1};  // of the last batch walked, or where the walk began
     std::uint64_t batch_place_ = 0;

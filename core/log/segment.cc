@@ -1,7 +1,6 @@
 #include "core/log/segment.h"
 
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "core/base/hash.h"
@@ -15,25 +14,12 @@ constexpr std::string_view SEGMENT_SUFFIX = ".seg";
 constexpr std::string_view INDEX_SUFFIX = ".idx";
 // Read beyond the bytes that are asked for, for padding and the end of the last record.
 constexpr std::uint64_t READ_SLACK_BYTES = 2 * BLOCK_BYTES;
-
-using Owner = std::shared_ptr<const void>;
+constexpr std::uint64_t EXACT_READ_BYTES_MAX = 1u << 20;  // and the rest of its last record
 
 std::string log_file_name(Sequence base_sequence, std::string_view suffix) {
     const std::string digits = std::to_string(base_sequence.value);
     std::string name(NAME_DIGITS - digits.size(), '0');
     return name.append(digits).append(suffix);
-}
-
-std::size_t first_nonzero(ByteSpan bytes) {
-    std::size_t i = 0;
-    for (; i + sizeof(std::uint64_t) <= bytes.size(); i += sizeof(std::uint64_t)) {
-        std::uint64_t word = 0;
-        std::memcpy(&word, bytes.data() + i, sizeof word);
-        if (word != 0) break;
-    }
-    while (i < bytes.size() && bytes[i] == std::byte{0})
-        ++i;
-    return i;
 }
 
 // Whoever sends one of a few records may hold it for long, and would hold whole blocks with it.
@@ -51,6 +37,7 @@ void own_alone(RecordBatch& batch, std::size_t bytes_max) {
         copy(record.extensions);
     }
     batch.owners = {owned};
+    batch.pinned_bytes = bytes_max;
 }
 
 }  // namespace
@@ -151,134 +138,6 @@ void place_record(ByteVector& bytes, std::uint64_t file_offset, ByteSpan record,
     bytes.insert(bytes.end(), record.begin(), record.end());
 }
 
-// --- RecordScan
-
-Result<std::optional<RecordScan::Found>> RecordScan::next(Fiber& fiber, Sequence expected) {
-    std::uint64_t at = layout_.has_blocks() ? std::max(place_, BLOCK_BYTES) : place_;
-    const ByteSpan length = MORTAR_TRY(view(fiber, at, RECORD_LEN_FIELD_BYTES));
-    if (length.size() == RECORD_LEN_FIELD_BYTES && load_be<std::uint32_t>(length.data()) == 0) {
-        at = layout_.has_blocks() ? layout_.batch_start_after(at) : place_after_zero(at);
-    }
-    const bool needs_mark = layout_.has_blocks() && layout_.is_aligned(at);
-    std::optional<Found> found =
-        MORTAR_TRY(needs_mark ? record_after_mark(fiber, at) : record_at(fiber, at));
-    if (!found || found->record.sequence != expected) return std::optional<Found>();
-    if (!layout_.has_blocks() && starts_batch(at, SEGMENT_HEAD_BYTES)) found->batch_offset = at;
-    place_ = found->end_offset;
-    return found;
-}
-
-Result<std::optional<RecordScan::Found>> RecordScan::search(Fiber& fiber, Sequence low,
-                                                            Sequence high, bool only_batch_starts,
-                                                            std::uint64_t end_offset) {
-    if (layout_.has_blocks()) return search_marks(fiber, low, high, only_batch_starts, end_offset);
-    const std::uint64_t step = only_batch_starts ? SECTOR_BYTES : 1;
-    for (std::uint64_t at = only_batch_starts ? sector_ceil(place_) : place_; at < end_offset;) {
-        const ByteSpan bytes = MORTAR_TRY(view(fiber, at, block_bytes_));
-        if (bytes.size() < RECORD_FIXED_BYTES) break;
-        // Looked at while the view lives; what looks right is read whole, which ends the view.
-        std::size_t i = 0;
-        bool candidate = false;
-        while (!candidate && i + RECORD_FIXED_BYTES <= bytes.size() && at + i < end_offset) {
-            candidate = looks_like_record(bytes.subspan(i));
-            if (candidate) break;
-            i += step;
-            const std::size_t zeros = i < bytes.size() ? first_nonzero(bytes.subspan(i)) : 0;
-            if (zeros > RECORD_FIXED_BYTES) {  // a fixed part of zeros only is no record
-                const std::size_t skip = zeros - RECORD_FIXED_BYTES;
-                i += skip / step * step;
-            }
-        }
-        at += i;
-        if (!candidate) continue;
-        std::optional<Found> found = MORTAR_TRY(record_at(fiber, at));
-        if (found && found->record.sequence >= low && found->record.sequence <= high &&
-            sequence_distance(low, found->record.sequence) <=
-                (at - place_) / RECORD_FIXED_BYTES + 1) {
-            place_ = found->end_offset;
-            return found;
-        }
-        at += step;
-    }
-    return std::optional<Found>();
-}
-
-Result<std::optional<RecordScan::Found>> RecordScan::search_marks(Fiber& fiber, Sequence low,
-                                                                  Sequence high,
-                                                                  bool only_batch_starts,
-                                                                  std::uint64_t end_offset) {
-    for (std::uint64_t at = block_ceil(place_); at < end_offset; at += BLOCK_BYTES) {
-        if (MORTAR_TRY(view(fiber, at, MARK_BYTES)).empty()) break;
-        std::optional<Found> found = MORTAR_TRY(record_after_mark(fiber, at));
-        if (!found || found->record.sequence < low || (only_batch_starts && !found->batch_offset))
-            continue;
-        if (found->record.sequence > high) break;
-        place_ = found->end_offset;
-        return found;
-    }
-    return std::optional<Found>();
-}
-
-Result<std::optional<RecordScan::Found>> RecordScan::record_after_mark(Fiber& fiber,
-                                                                       std::uint64_t file_offset) {
-    const ByteSpan mark = MORTAR_TRY(view(fiber, file_offset, MARK_BYTES));
-    const bool is_first = layout_.read_mark(MarkKind::BATCH, file_offset, mark).has_value();
-    if (!is_first && !layout_.read_mark(MarkKind::INNER, file_offset, mark))
-        return std::optional<Found>();
-    std::optional<Found> found = MORTAR_TRY(record_at(fiber, file_offset + MARK_BYTES));
-    if (found && is_first) found->batch_offset = file_offset;
-    return found;
-}
-
-Result<std::optional<RecordScan::EndMark>> RecordScan::find_end_mark(Fiber& fiber) {
-    MORTAR_ASSERT(layout_.has_blocks());
-    std::optional<EndMark> found;
-    bool is_alone = true;
-    for (std::uint64_t at = std::max(place_, BLOCK_BYTES);; at = block_ceil(at + 1)) {
-        const ByteSpan block = MORTAR_TRY(view(fiber, at, block_ceil(at + 1) - at));
-        if (block.empty()) return found;
-        if (is_all_zeros(block)) continue;
-        found.reset();
-        const auto last = layout_.is_aligned(at) ? layout_.read_end_block(at, block) : std::nullopt;
-        if (last) found = {at, Sequence(*last), is_alone};
-        is_alone = false;
-    }
-}
-
-Result<bool> RecordScan::anything_behind(Fiber& fiber) {
-    for (std::uint64_t at = place_;;) {
-        const ByteSpan bytes = MORTAR_TRY(view(fiber, at, block_bytes_));
-        if (bytes.empty()) return false;
-        if (first_nonzero(bytes) < bytes.size()) return true;
-        at += bytes.size();
-    }
-}
-
-Result<ByteSpan> RecordScan::read_block(Fiber& fiber, std::uint64_t file_offset,
-                                        std::size_t size_bytes) {
-    // A new block: records found in the old one may still be in use. Not zeroed: a short file touches little of it.
-    const std::size_t capacity = std::max(size_bytes, block_bytes_);
-    std::shared_ptr<std::byte[]> block(new std::byte[capacity]);
-    const std::size_t count =
-        MORTAR_TRY(file_->read_at(fiber, file_offset, {block.get(), capacity}));
-    bytes_read_ += count;
-    held_ = {block.get(), count};
-    block_ = std::move(block);
-    block_offset_ = file_offset;
-    return held_.first(std::min(size_bytes, count));
-}
-
-Result<std::optional<RecordScan::Found>> RecordScan::record_at(Fiber& fiber,
-                                                               std::uint64_t file_offset) {
-    ByteSpan bytes = MORTAR_TRY(view(fiber, file_offset, RECORD_FIXED_BYTES));
-    if (!looks_like_record(bytes)) return std::optional<Found>();
-    const std::size_t size_bytes = RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(bytes.data());
-    bytes = MORTAR_TRY(view(fiber, file_offset, size_bytes));
-    const Result<Record> record = parse_record(bytes);
-    if (!record.ok()) return std::optional<Found>();
-    return std::optional<Found>(Found{*record, file_offset, file_offset + size_bytes, bytes});
-}
-
 // --- files
 
 Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& folder,
@@ -286,12 +145,12 @@ Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& f
     ByteVector bytes = encode_segment_head(layout);
     bytes.resize(first_batch_offset(layout));
     Sequence last;
-    for (Sequence expected = base_sequence; !records.empty(); expected = expected.next()) {
+    for (Sequence expected = base_sequence; !records.empty(); expected = last.next()) {
         const Result<Record> record = parse_record(records);
         MORTAR_ASSERT(record.ok() && record->sequence == expected);
         const ByteSpan one = records.first(record_bytes(*record));
         place_record(bytes, 0, one, layout);
-        last = expected;
+        last = record->last();
         records = records.subspan(one.size());
     }
     NewSegment made;
@@ -336,68 +195,91 @@ void Segment::note_record(const Record& record, std::uint64_t file_offset) {
     if (index_.add(entry)) index_changed_ = true;
 }
 
-Result<RecordBatch> Segment::read(Fiber& fiber, Sequence from, Sequence last,
-                                  std::uint64_t bytes_max) {
+Result<RecordBatch> Segment::read(Fiber& fiber, const SegmentRead& wanted) {
     RecordBatch batch;
     std::size_t bytes = 0;
-    MORTAR_TRY(read_each(fiber, from, last, bytes_max,
-                         [&](const RecordScan::Found& found, const Owner& owner) {
-                             if (batch.owners.empty() || batch.owners.back() != owner)
-                                 batch.owners.push_back(owner);
-                             batch.records.push_back(found.record);
-                             bytes += found.bytes.size();
-                         }));
+    const std::uint64_t enough =
+        std::max<std::uint64_t>(wanted.bytes_max / 2, SCAN_BLOCK_BYTES_MIN);
+    const auto take = [&](const RecordScan::Found& found, const RecordScan& scan) {
+        batch.add(found.record, scan.block(), scan.block_capacity());
+        bytes += found.bytes.size();
+        return bytes < enough || !scan.is_block_used_up();
+    };
+    MORTAR_TRY(read_each(fiber, wanted, take));
     if (bytes < SCAN_BLOCK_BYTES_MIN) own_alone(batch, bytes);
     return batch;
 }
 
-Result<RecordBytes> Segment::read_bytes(Fiber& fiber, Sequence from, Sequence last,
-                                        std::uint64_t bytes_max) {
+Result<RecordBytes> Segment::read_bytes(Fiber& fiber, const SegmentRead& wanted) {
     RecordBytes bytes;
-    MORTAR_TRY(read_each(fiber, from, last, bytes_max,
-                         [&bytes](const RecordScan::Found& found, const Owner& owner) {
-                             bytes.add(found.record.sequence, found.bytes, owner);
-                         }));
+    const auto take = [&bytes](const RecordScan::Found& found, const RecordScan& scan) {
+        bytes.add(found.record.sequence, found.record.last(), found.bytes, scan.block());
+        return true;
+    };
+    MORTAR_TRY(read_each(fiber, wanted, take));
     return bytes;
 }
 
 template <class Take>
-Result<void> Segment::read_each(Fiber& fiber, Sequence from, Sequence last, std::uint64_t bytes_max,
-                                const Take& take) {
-    MORTAR_ASSERT(from >= base_sequence_ && from <= last);
+Result<void> Segment::read_each(Fiber& fiber, const SegmentRead& wanted, const Take& take) {
+    MORTAR_ASSERT(wanted.from >= base_sequence_ && wanted.from <= wanted.through);
     const std::uint64_t block_bytes_max =
-        from == last ? SCAN_BLOCK_BYTES_MIN : SCAN_BLOCK_BYTES_MAX;
+        wanted.from == wanted.through ? SCAN_BLOCK_BYTES_MIN : SCAN_BLOCK_BYTES_MAX;
     const std::size_t block_bytes = static_cast<std::size_t>(
-        std::clamp<std::uint64_t>(bytes_max, SCAN_BLOCK_BYTES_MIN, block_bytes_max));
-    RecordScan scan = MORTAR_TRY(scan_at(fiber, from, block_bytes));
+        std::clamp<std::uint64_t>(wanted.bytes_max, SCAN_BLOCK_BYTES_MIN, block_bytes_max));
+    auto [scan, found] = MORTAR_TRY(seek(fiber, wanted, block_bytes));
+    Position next{found ? found->record.sequence : wanted.from, scan.place()};
     std::uint64_t bytes = 0;
-    Sequence sequence = from;
-    while (sequence <= last && (sequence == from || bytes < bytes_max)) {
-        scan.set_block_bytes(std::min(bytes_max - bytes, block_bytes_max - READ_SLACK_BYTES) +
-                             READ_SLACK_BYTES);
-        const auto found = MORTAR_TRY(scan.next(fiber, sequence));
-        if (!found) {
+    do {
+        if (bytes > 0 || !found) {
+            const std::uint64_t left = wanted.bytes_max - bytes;
+            std::size_t size =
+                std::min(left, block_bytes_max - READ_SLACK_BYTES) + READ_SLACK_BYTES;
+            if (scan.is_block_used_up())
+                size = exact_read_bytes(scan.place(), wanted.through, left).value_or(size);
+            scan.set_block_bytes(size);
+            found = MORTAR_TRY(scan.next(fiber, next.sequence));
+        }
+        if (!found || found->record.last() > wanted.boundary) {
             // What was read before the bad place is good; the next read meets it first.
-            if (sequence == from) return mismatch(sequence, scan.place());
+            if (bytes == 0)
+                return mismatch(next.sequence, found ? found->file_offset : scan.place());
             break;
         }
         note_record(found->record, found->file_offset);
-        bytes += found->end_offset - found->file_offset;
-        take(*found, scan.block());
-        sequence = sequence.next();
-    }
-    recent_[next_recent_] = {sequence, scan.place()};
+        bytes += found->bytes.size();
+        next = {found->record.last().next(), found->end_offset};
+    } while (take(*found, scan) && next.sequence <= wanted.through && bytes < wanted.bytes_max);
+    recent_[next_recent_] = next;
     next_recent_ = (next_recent_ + 1) % RECENT_COUNT;
     return {};
 }
 
+std::optional<std::size_t> Segment::exact_read_bytes(std::uint64_t file_offset, Sequence through,
+                                                     std::uint64_t wanted_bytes) const {
+    // Padding and a mark may precede the first record.
+    const std::uint64_t first_at = layout_.batch_start_after(file_offset) + MARK_BYTES;
+    const std::optional<IndexEntry> last = index_.find(
+        through,
+        std::max(first_at + 1, file_offset + std::min(wanted_bytes, EXACT_READ_BYTES_MAX)));
+    if (!last || last->record_bytes > RECORD_BYTES_MAX) return std::nullopt;
+    const std::uint64_t end_offset = std::uint64_t{last->file_offset} + last->record_bytes;
+    if (end_offset < file_offset + SCAN_BLOCK_BYTES_MIN) return std::nullopt;
+    return static_cast<std::size_t>(end_offset - file_offset);
+}
+
 Result<std::optional<Segment::Located>> Segment::locate(Fiber& fiber, Sequence sequence) {
-    Result<RecordScan> scan = scan_at(fiber, sequence, SCAN_BLOCK_BYTES_MIN);
-    if (scan.is(ErrorCode::CHECKSUM_MISMATCH)) return std::optional<Located>();
-    if (!scan.ok()) return std::move(scan).error();
-    const auto found = MORTAR_TRY(scan->next(fiber, sequence));
-    if (!found) return std::optional<Located>();
-    return std::optional<Located>(Located{found->end_offset, found->record.leader_epoch});
+    Result<Seek> sought = seek(fiber, {sequence, sequence}, SCAN_BLOCK_BYTES_MIN);
+    if (sought.is(ErrorCode::CHECKSUM_MISMATCH)) return std::optional<Located>();
+    auto [scan, found] = MORTAR_TRY(std::move(sought));
+    if (!found) found = MORTAR_TRY(scan.next(fiber, sequence));
+    if (!found) {
+        mismatched_ = sequence;
+        return std::optional<Located>();
+    }
+    const Record& record = found->record;
+    return std::optional(Located{record.sequence, record.last(), found->file_offset,
+                                 found->end_offset, record.leader_epoch});
 }
 
 void Segment::forget_behind(Sequence last) {
@@ -415,7 +297,9 @@ Result<void> Segment::save_index(Fiber& fiber) {
     return {};
 }
 
-Result<RecordScan> Segment::scan_at(Fiber& fiber, Sequence from, std::size_t block_bytes) {
+Result<Segment::Seek> Segment::seek(Fiber& fiber, const SegmentRead& wanted,
+                                    std::size_t block_bytes) {
+    const Sequence from = wanted.from;
     const std::shared_ptr<File> opened = MORTAR_TRY(file(fiber));
     MORTAR_TRY(load_index(fiber));
     while (true) {
@@ -433,11 +317,16 @@ Result<RecordScan> Segment::scan_at(Fiber& fiber, Sequence from, std::size_t blo
             is_hint = false;
         }
         RecordScan scan(opened, start, block_bytes, layout_);
-        while (sequence < from) {
+        while (sequence < from || is_hint) {
+            std::optional<std::size_t> size;
+            if (scan.bytes_read() == 0)
+                size = exact_read_bytes(start, wanted.through, wanted.bytes_max);
+            scan.set_block_bytes(size.value_or(block_bytes));
             const auto found = MORTAR_TRY(scan.next(fiber, sequence));
             if (found) {
+                if (found->record.last() >= from) return Seek{std::move(scan), found};
                 note_record(found->record, found->file_offset);
-                sequence = sequence.next();
+                sequence = found->record.last().next();
                 is_hint = false;
                 continue;
             }
@@ -450,14 +339,7 @@ Result<RecordScan> Segment::scan_at(Fiber& fiber, Sequence from, std::size_t blo
             sequence = later->record.sequence;
             scan.set_place(later->file_offset);
         }
-        if (sequence == from) {
-            if (!is_hint) return scan;
-            const std::uint64_t place = scan.place();
-            if (MORTAR_TRY(scan.next(fiber, sequence))) {
-                scan.set_place(place);
-                return scan;
-            }
-        }
+        if (!is_hint) return Seek{std::move(scan), std::nullopt};
         // The index names a record that is not there: believe the segment, not the index.
         MORTAR_SOMETIMES(true, "log: wrong index entry dropped");
         index_.remove(hint->sequence);

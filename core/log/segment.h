@@ -8,7 +8,7 @@
 // Errors:    IO_ERROR; CHECKSUM_MISMATCH with path and file_offset; UNSUPPORTED_FORMAT with path and version.
 // Suspends:  all that take Fiber&.
 // Durable:   create_segment: the file with its records and its name, once it returns OK.
-// Invariant: every record r has base_sequence <= r.sequence < base_sequence of the next segment.
+// Invariant: every record r has base_sequence <= r.sequence <= r.last() < base_sequence of the next segment.
 // Source:    contract 7 (MMQS, record, .idx), design 3, core-concepts 13.
 #pragma once
 
@@ -23,6 +23,7 @@
 #include "core/log/index.h"
 #include "core/log/record.h"
 #include "core/log/record_bytes.h"
+#include "core/log/record_scan.h"
 
 namespace mortar {
 
@@ -30,11 +31,7 @@ inline constexpr std::string_view SEGMENT_MAGIC = "MMQS";
 inline constexpr std::uint8_t SEGMENT_FORMAT_VERSION = 1;
 inline constexpr std::uint8_t SEGMENT_HEADER_VERSION = 1;
 inline constexpr std::uint8_t BLOCK_SEGMENT_HEADER_VERSION = 2;
-// In either layout, a scan from here finds the first record.
-inline constexpr std::uint64_t SEGMENT_HEAD_BYTES = 6;
 inline constexpr std::size_t BLOCK_SEGMENT_HEAD_BYTES = 18;
-inline constexpr std::size_t SCAN_BLOCK_BYTES_MIN = 64u << 10;
-inline constexpr std::size_t SCAN_BLOCK_BYTES_MAX = 256u << 10;
 // Files of this size and more do not fit the u32 offsets of index and checkpoint.
 inline constexpr std::uint64_t SEGMENT_BYTES_MAX = UINT32_MAX;
 
@@ -64,69 +61,6 @@ void place_record(ByteVector& bytes, std::uint64_t file_offset, ByteSpan record,
 Result<Record> parse_next_record(ByteSpan bytes, const LogEnd& previous,
                                  const std::string& log_name);
 
-// Reads records one after the other.
-class RecordScan {
-  public:
-    struct Found {
-        Record record;
-        std::uint64_t file_offset = 0;
-        std::uint64_t end_offset = 0;
-        ByteSpan bytes;
-        std::optional<std::uint64_t> batch_offset = {};  // if it is the first of a batch
-    };
-    RecordScan(std::shared_ptr<File> file, std::uint64_t file_offset,
-               std::size_t block_bytes = SCAN_BLOCK_BYTES_MAX, const Layout& layout = {})
-        : file_(std::move(file)), layout_(layout), place_(file_offset), block_bytes_(block_bytes) {}
-
-    // The record at place(), or behind the gap there, when it is valid and has this sequence; else nothing, and place() stays.
-    Result<std::optional<Found>> next(Fiber& fiber, Sequence expected);
-    // The first valid record at or behind place() with low <= sequence <= high that the bytes before it leave room for, at any
-    // byte or only where a batch may start; place() moves behind it, or stays when there is none before end_offset.
-    // In the block layout it takes only records after a mark, for any other may be part of a misdirected block.
-    Result<std::optional<Found>> search(Fiber& fiber, Sequence low, Sequence high,
-                                        bool only_batch_starts, std::uint64_t end_offset);
-    // Is there a byte other than zero at or behind place()?
-    Result<bool> anything_behind(Fiber& fiber);
-    struct EndMark {
-        std::uint64_t file_offset = 0;
-        Sequence last;
-        bool is_alone = false;  // only zeros stand between place() and it
-    };
-    // In the block layout: the END mark after place() that only zeros follow.
-    Result<std::optional<EndMark>> find_end_mark(Fiber& fiber);
-    std::uint64_t place() const { return place_; }
-    void set_place(std::uint64_t file_offset) { place_ = file_offset; }
-    std::uint64_t bytes_read() const { return bytes_read_; }
-    // It owns the bytes of a Found, which are otherwise valid only until the scan reads on.
-    const std::shared_ptr<const void>& block() const { return block_; }
-    // The size of further reads, unless a record needs more.
-    void set_block_bytes(std::size_t block_bytes) { block_bytes_ = block_bytes; }
-
-  private:
-    // Up to size_bytes at file_offset, fewer at the end of the file; lives until the next call.
-    Result<ByteSpan> view(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes) {
-        if (file_offset >= block_offset_ &&
-            file_offset + size_bytes <= block_offset_ + held_.size())
-            return held_.subspan(static_cast<std::size_t>(file_offset - block_offset_), size_bytes);
-        return read_block(fiber, file_offset, size_bytes);
-    }
-    Result<ByteSpan> read_block(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes);
-    Result<std::optional<Found>> record_at(Fiber& fiber, std::uint64_t file_offset);
-    // The record after the BATCH or INNER mark at file_offset.
-    Result<std::optional<Found>> record_after_mark(Fiber& fiber, std::uint64_t file_offset);
-    Result<std::optional<Found>> search_marks(Fiber& fiber, Sequence low, Sequence high,
-                                              bool only_batch_starts, std::uint64_t end_offset);
-
-    std::shared_ptr<File> file_;
-    Layout layout_;
-    std::uint64_t place_;
-    std::size_t block_bytes_;
-    std::shared_ptr<const void> block_;
-    ByteSpan held_;  // what was read into block_
-    std::uint64_t block_offset_ = 0;
-    std::uint64_t bytes_read_ = 0;
-};
-
 // Makes the file, with records (their bytes back to back, from base_sequence on) in it as one batch, over any file of that
 // name. Returns it open, and where its records end.
 struct NewSegment {
@@ -141,6 +75,24 @@ Result<NewSegment> create_segment(Fiber& fiber, Disk& disk, const std::string& f
 struct RecordBatch {
     std::vector<Record> records;
     std::vector<std::shared_ptr<const void>> owners;
+    std::size_t pinned_bytes = 0;  // the memory of the owners that `add` has seen
+
+    template <class Owner>
+    void add(const Record& record, const std::shared_ptr<Owner>& owner, std::size_t owner_bytes) {
+        records.push_back(record);
+        if (!owners.empty() && owners.back() == owner) return;
+        owners.push_back(owner);
+        pinned_bytes += owner_bytes;
+    }
+};
+
+// The whole records that cover from..through, which must be in the file: at least one, and about bytes_max.
+struct SegmentRead {
+    Sequence from;
+    Sequence through;
+    std::uint64_t bytes_max = 0;
+    // Where the log knows a record to end. One that passes it is from another history of the log, and counts as corrupt.
+    Sequence boundary{UINT64_MAX};
 };
 
 class Segment {
@@ -167,18 +119,20 @@ class Segment {
     void set_size(std::uint64_t size_bytes) { size_bytes_ = size_bytes; }
 
     void note_record(const Record& record, std::uint64_t file_offset);
-    // from..last must be in the file; at least one record, about bytes_max.
-    Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence last, std::uint64_t bytes_max);
-    // The same records as they stand there.
-    Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence last,
-                                   std::uint64_t bytes_max);
-    // The record that the latest CHECKSUM_MISMATCH was about.
+    // From half of bytes_max on, it may stop to save a further read of the file.
+    Result<RecordBatch> read(Fiber& fiber, const SegmentRead& wanted);
+    // The records as they stand there.
+    Result<RecordBytes> read_bytes(Fiber& fiber, const SegmentRead& wanted);
+    // The first sequence of the corrupt record that the latest failed read or locate has met.
     Sequence mismatched() const { return mismatched_; }
     struct Located {
+        Sequence first;
+        Sequence last;
+        std::uint64_t file_offset = 0;
         std::uint64_t end_offset = 0;
         LeaderEpoch leader_epoch;
     };
-    // Where the record ends; nothing when it cannot be found.
+    // The record that covers the sequence; nothing when it cannot be found.
     Result<std::optional<Located>> locate(Fiber& fiber, Sequence sequence);
     // As far as reads and appends have built it.
     const SparseIndex& index() const { return index_; }
@@ -195,12 +149,21 @@ class Segment {
     };
     static constexpr std::size_t RECENT_COUNT = 8;
 
-    // take is called with each record in turn; at least one, or CHECKSUM_MISMATCH.
+    struct Seek {
+        RecordScan scan;
+        // The wanted record, if it was read on the way. Otherwise it is the scan's next, and begins with the wanted sequence.
+        std::optional<RecordScan::Found> found;
+    };
+
+    // take is called with each record in turn until it returns false; at least one, or CHECKSUM_MISMATCH.
     template <class Take>
-    Result<void> read_each(Fiber& fiber, Sequence from, Sequence last, std::uint64_t bytes_max,
-                           const Take& take);
-    // A scan that stands before the record from, and what it found while it looked for it.
-    Result<RecordScan> scan_at(Fiber& fiber, Sequence from, std::size_t block_bytes);
+    Result<void> read_each(Fiber& fiber, const SegmentRead& wanted, const Take& take);
+    // To the record that covers wanted.from.
+    Result<Seek> seek(Fiber& fiber, const SegmentRead& wanted, std::size_t block_bytes);
+    // The size of a large read from this offset that ends with a record, so that nothing is read twice. Nothing if the index
+    // knows of none.
+    std::optional<std::size_t> exact_read_bytes(std::uint64_t file_offset, Sequence through,
+                                                std::uint64_t wanted_bytes) const;
     Result<void> load_index(Fiber& fiber);
     Error mismatch(Sequence sequence, std::uint64_t file_offset);
 

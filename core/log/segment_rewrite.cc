@@ -60,7 +60,7 @@ Result<void> SegmentRewrite::add(Fiber& fiber, ByteSpan records) {
         const ByteSpan one = records.first(record_bytes(record));
         MORTAR_TRY(compare(fiber, record.sequence, one));
         place_record(bytes, from_offset, one, layout_);
-        last_ = record.sequence;
+        last_ = record.last();
         last_leader_epoch_ = record.leader_epoch;
         records = records.subspan(one.size());
     }
@@ -84,7 +84,7 @@ Result<void> SegmentRewrite::compare(Fiber& fiber, Sequence sequence, ByteSpan r
     if (!old_ || expected_old_ != sequence) return {};
     const auto found = MORTAR_TRY(old_->next(fiber, sequence));
     if (!found) return {};
-    expected_old_ = sequence.next();
+    expected_old_ = found->record.last().next();
     if (std::ranges::equal(found->bytes, record)) return {};
     return make_error(ErrorCode::DIVERGENT_COMMITTED, folder_ + ": record " +
                                                           std::to_string(sequence.value) +
@@ -101,7 +101,7 @@ Result<void> SegmentRewrite::sync(Fiber& fiber) {
 }
 
 Result<void> SegmentRewrite::put_in_place(Fiber& fiber) {
-    MORTAR_ASSERT(last_ >= part_.first && last_ <= part_.last);
+    MORTAR_ASSERT(last_ >= part_.first && (last_ <= part_.last || part_.is_at_end));
     Disk& disk = env_->disk;
     // V5: a new cut id voids what the journal claims, and the old file may lack records that only the journal held.
     const bool keeps_claim = ends_earlier() && cut_id_ != 0;

@@ -40,23 +40,31 @@ void TailCache::drop_oldest() {
     held_.pop_front();
 }
 
-void TailCache::add(Sequence sequence, const LogWriter::Appended& appended) {
+void TailCache::add(Sequence first, Sequence last, const LogWriter::Appended& appended) {
+    MORTAR_ASSERT(held_.empty() || held_.back().records.back().last.next() == first);
     if (held_.empty() || held_.back().chunk != appended.chunk) {
         const std::uint64_t chunk_bytes = appended.chunk->capacity;
         while (!held_.empty() && bytes_ + chunk_bytes > bytes_max_)
             drop_oldest();
         const TailBudget::Place place = budget_->add(*this, chunk_bytes);
-        held_.push_back({appended.chunk, sequence, {}, place});
+        held_.push_back({appended.chunk, first, {}, place});
         bytes_ += chunk_bytes;
     }
-    Held& last = held_.back();
-    MORTAR_ASSERT(sequence_distance(last.first, sequence) == last.records.size());
-    last.records.push_back(appended.bytes);
+    held_.back().records.push_back({appended.bytes, last});
 }
 
 bool TailCache::holds(Sequence sequence) const {
     return !held_.empty() && sequence >= held_.front().first &&
-           sequence < held_.back().first.plus(held_.back().records.size());
+           sequence <= held_.back().records.back().last;
+}
+
+TailCache::Position TailCache::find(Sequence sequence) const {
+    MORTAR_ASSERT(holds(sequence));
+    const auto held = std::ranges::upper_bound(held_, sequence, {}, &Held::first) - 1;
+    const std::vector<Cached>& records = held->records;
+    const auto index = static_cast<std::size_t>(
+        std::ranges::lower_bound(records, sequence, {}, &Cached::last) - records.begin());
+    return {held, index, index == 0 ? held->first : records[index - 1].last.next()};
 }
 
 void TailCache::cut(Sequence last) {
@@ -67,17 +75,16 @@ void TailCache::cut(Sequence last) {
         held_.pop_back();
     }
     if (!held_.empty() && holds(last)) {
-        std::vector<ByteSpan>& records = held_.back().records;
-        records.resize(static_cast<std::size_t>(sequence_distance(held_.back().first, last)) + 1);
+        held_.back().records.resize(find(last).index + 1);
+        MORTAR_ASSERT(held_.back().records.back().last == last);
     }
 }
 
 Result<RecordBatch> TailCache::read(Sequence from, Sequence last, std::uint64_t bytes_max) const {
     RecordBatch batch;
-    const auto take = [&batch](Sequence sequence, ByteSpan bytes,
+    const auto take = [&batch](Sequence sequence, const Cached& record,
                                const std::shared_ptr<WriteChunk>& chunk) -> Result<void> {
-        batch.records.push_back(MORTAR_TRY(parse_cached(sequence, bytes)));
-        if (batch.owners.empty() || batch.owners.back() != chunk) batch.owners.push_back(chunk);
+        batch.add(MORTAR_TRY(parse_cached(sequence, record.bytes)), chunk, chunk->capacity);
         return {};
     };
     MORTAR_TRY(read_each(from, last, bytes_max, take));
@@ -87,10 +94,10 @@ Result<RecordBatch> TailCache::read(Sequence from, Sequence last, std::uint64_t 
 Result<RecordBytes> TailCache::read_bytes(Sequence from, Sequence last, std::uint64_t bytes_max,
                                           Sequence synced) const {
     RecordBytes records;
-    const auto take = [&records, synced](Sequence sequence, ByteSpan bytes,
+    const auto take = [&records, synced](Sequence sequence, const Cached& record,
                                          const std::shared_ptr<WriteChunk>& chunk) -> Result<void> {
-        if (sequence <= synced) MORTAR_TRY(parse_cached(sequence, bytes));
-        records.add(sequence, bytes, chunk);
+        if (sequence <= synced) MORTAR_TRY(parse_cached(sequence, record.bytes));
+        records.add(sequence, record.last, record.bytes, chunk);
         return {};
     };
     MORTAR_TRY(read_each(from, last, bytes_max, take));
@@ -100,17 +107,13 @@ Result<RecordBytes> TailCache::read_bytes(Sequence from, Sequence last, std::uin
 template <class Take>
 Result<void> TailCache::read_each(Sequence from, Sequence last, std::uint64_t bytes_max,
                                   const Take& take) const {
-    MORTAR_ASSERT(holds(from));
-    auto chunk = std::upper_bound(held_.begin(), held_.end(), from,
-                                  [](Sequence s, const Held& held) { return s < held.first; });
     std::uint64_t bytes = 0;
-    for (--chunk; chunk != held_.end(); ++chunk) {
-        const std::uint64_t skip = from > chunk->first ? sequence_distance(chunk->first, from) : 0;
-        for (std::size_t i = static_cast<std::size_t>(skip); i < chunk->records.size(); ++i) {
-            const Sequence sequence = chunk->first.plus(i);
-            if (sequence > last || (bytes >= bytes_max && sequence != from)) return {};
-            MORTAR_TRY(take(sequence, chunk->records[i], chunk->chunk));
-            bytes += chunk->records[i].size();
+    for (Position at = find(from); at.held != held_.end(); ++at.held, at.index = 0) {
+        for (const Cached& record : std::span(at.held->records).subspan(at.index)) {
+            if (at.first > last || (bytes >= bytes_max && bytes > 0)) return {};
+            MORTAR_TRY(take(at.first, record, at.held->chunk));
+            bytes += record.bytes.size();
+            at.first = record.last.next();
         }
     }
     return {};

@@ -54,8 +54,11 @@ class TailCache {
     TailCache(const TailCache&) = delete;
     TailCache& operator=(const TailCache&) = delete;
 
-    void add(Sequence sequence, const LogWriter::Appended& appended);
+    // The record covers first to last.
+    void add(Sequence first, Sequence last, const LogWriter::Appended& appended);
     bool holds(Sequence sequence) const;
+    // The first sequence of the record that covers this one, which must be held.
+    Sequence record_start(Sequence sequence) const { return find(sequence).first; }
     // from must be held. About bytes_max of records, at least one. CHECKSUM_MISMATCH if memory went bad.
     Result<RecordBatch> read(Sequence from, Sequence last, std::uint64_t bytes_max) const;
     // The same records as spans into the writer's chunks. Only those up to `synced` are verified: the others were just encoded
@@ -67,14 +70,25 @@ class TailCache {
 
   private:
     friend class TailBudget;
+    struct Cached {
+        ByteSpan bytes;
+        Sequence last;
+    };
     struct Held {
         std::shared_ptr<WriteChunk> chunk;
         Sequence first;
-        std::vector<ByteSpan> records;
+        std::vector<Cached> records;  // never empty
         TailBudget::Place place;
     };
+    struct Position {
+        std::deque<Held>::const_iterator held;
+        std::size_t index = 0;
+        Sequence first;
+    };
+    // Of the record that covers the sequence.
+    Position find(Sequence sequence) const;
     void drop_oldest();
-    // take(sequence, bytes, the chunk that they are in) is called with each record in turn, until it fails.
+    // take(first sequence, record, the chunk that it is in) is called with each record in turn, until it fails.
     template <class Take>
     Result<void> read_each(Sequence from, Sequence last, std::uint64_t bytes_max,
                            const Take& take) const;

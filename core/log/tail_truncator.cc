@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "core/log/segment_owner.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -44,8 +45,15 @@ Result<void> TailTruncator::locate_and_truncate(Fiber& fiber, Sequence keep_thro
     const Result<LogPosition> kept = locate(fiber, keep_through);
     // An open would not find this corruption again, because it reads nothing below the checkpoint.
     if (kept.is(ErrorCode::CHECKSUM_MISMATCH) || kept.is(ErrorCode::NOT_FOUND)) {
-        status_.mark_corrupt(keep_through, kept.error());
+        const Segment& segment = *segments_.find(keep_through).segment;
+        const bool is_gone = kept.is(ErrorCode::NOT_FOUND);
+        status_.mark_corrupt(is_gone ? segment.base_sequence() : segment.mismatched(),
+                             kept.error());
         return status_.corrupt_error();
+    }
+    if (kept.ok() && kept->sequence != keep_through) {
+        roller_.request_roll();  // the writer has given up its file
+        return status_.inside_record_error(keep_through);
     }
     Result<void> done = kept.ok() ? truncate_files(fiber, *kept) : kept.error();
     // The next open finds out where it stopped.
@@ -63,7 +71,7 @@ Result<LogPosition> TailTruncator::locate(Fiber& fiber, Sequence sequence) {
         return make_error(ErrorCode::CHECKSUM_MISMATCH,
                           segment->path() + ": record " + std::to_string(sequence.value));
     }
-    return LogPosition{sequence, found->leader_epoch, segment.get(), found->end_offset};
+    return LogPosition{found->last, found->leader_epoch, segment.get(), found->end_offset};
 }
 
 Result<void> TailTruncator::truncate_files(Fiber& fiber, const LogPosition& kept) {
@@ -106,11 +114,15 @@ Result<void> TailTruncator::replace_segments(Fiber& fiber, Sequence first_remove
         if (base && *base > first_removed) bases.push_back(*base);
     }
     std::ranges::sort(bases);
-    MORTAR_TRY(create_segment(fiber, disk, directory, bases.back(), {}, layout));
+    // Under a name beyond a large gap, the salt would look like another log's. The sector layout has none.
+    const bool is_far = belongs_to_another_log(layout, directory, bases.back());
+    MORTAR_TRY(
+        create_segment(fiber, disk, directory, bases.back(), {}, is_far ? Layout() : layout));
     for (std::size_t i = bases.size() - 1; i > 0; --i) {
         MORTAR_TRY(publish_file(fiber, disk, directory, segment_file_name(bases[i]),
                                 segment_file_name(bases[i - 1])));
     }
+    if (is_far) MORTAR_TRY(create_segment(fiber, disk, directory, first_removed, {}, layout));
     return {};
 }
 

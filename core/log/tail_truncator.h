@@ -12,7 +12,7 @@ namespace mortar {
 
 class TailTruncator {
   public:
-    TailTruncator(LogStatus& status, SegmentList& segments, const SegmentRoller& roller,
+    TailTruncator(LogStatus& status, SegmentList& segments, SegmentRoller& roller,
                   LogAppender& appender, JournalLink& link, Checkpointer& checkpointer)
         : status_(status),
           segments_(segments),
@@ -31,7 +31,7 @@ class TailTruncator {
 
     LogStatus& status_;
     SegmentList& segments_;
-    const SegmentRoller& roller_;
+    SegmentRoller& roller_;
     LogAppender& appender_;
     JournalLink& link_;
     Checkpointer& checkpointer_;

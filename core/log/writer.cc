@@ -209,7 +209,10 @@ MutableByteSpan LogWriter::place(Step& batch, std::size_t size_bytes) {
         const std::size_t next_bytes = chunk_ == nullptr
                                            ? WRITE_CHUNK_BYTES_MIN
                                            : std::min(WRITE_CHUNK_BYTES_MAX, chunk_->capacity * 2);
-        chunk_ = std::make_shared<WriteChunk>(std::max(size_bytes, next_bytes));
+        // Large records that share chunks would leave up to half of each unused.
+        const bool is_large = size_bytes > WRITE_CHUNK_BYTES_MAX / 4;
+        chunk_ =
+            std::make_shared<WriteChunk>(is_large ? size_bytes : std::max(size_bytes, next_bytes));
     }
     const MutableByteSpan into(chunk_->bytes.get() + chunk_->used, size_bytes);
     chunk_->used += size_bytes;

@@ -4,10 +4,11 @@
 
 namespace mortar {
 
-void Arrivals::add(Sequence sequence, std::uint64_t message_bytes, MonoTime now) {
+void Arrivals::add(Sequence sequence, std::uint64_t message_bytes, MonoTime now,
+                   std::uint64_t count) {
     message_bytes_ += message_bytes;
     if (sequence != last_.next()) spans_.clear();
-    last_ = sequence;
+    last_ = sequence.plus(count - 1);
     if (!spans_.empty() && now - spans_.back().began < SPAN_MIN) {
         spans_.back().ended = now;
         return;

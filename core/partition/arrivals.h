@@ -3,7 +3,7 @@
 // Shape:     records that came one after the other are a span; inside it they count as evenly spread. Of more than SPANS_MAX two
 //            neighbours become one: those whose common length is the smallest part of their age. So the time of a record is
 //            known the less exactly the longer ago it is, and memory does not grow.
-// Units:     message_bytes = key + value.
+// Units:     message_bytes = key + value; of a Kafka batch, its size as stored.
 // Invariant: the spans hold every record from the first that is known to the last one. What does not go on there (the log was
 //            cut) starts anew.
 // Source:    contract 5 (mortarmq_topic_bytes_total, mortarmq_e2e_latency_ms), E2: the wall clock in the records tells no
@@ -30,7 +30,8 @@ class Arrivals {
         MonoTime time;
     };
 
-    void add(Sequence sequence, std::uint64_t message_bytes, MonoTime now);
+    // count: how many sequences the record covers.
+    void add(Sequence sequence, std::uint64_t message_bytes, MonoTime now, std::uint64_t count = 1);
     // Nothing for a record that was there before, or is not there yet.
     std::optional<MonoTime> time_of(Sequence sequence) const;
     // The log was opened, with these records in it.

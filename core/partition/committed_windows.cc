@@ -8,25 +8,17 @@ constexpr std::size_t PENDING_RECORDS_MAX = 1U << 20;
 
 }  // namespace
 
-void CommittedWindows::on_appended(const Record& record, Sequence sequence) {
-    if (record.producer_id == ProducerId(0)) return;
-    const std::optional<BatchMark> mark = batch_mark_of(record);
-    if (mark && !mark->is_last) return;
-    if (pending_.size() == PENDING_RECORDS_MAX) advance(pending_.front().sequence);
-    pending_.push_back({record.producer_id, record.producer_seq, sequence, std::nullopt});
-    if (mark) pending_.back().batch_index = mark->index;
+void CommittedWindows::on_appended(const WindowUpdate& update) {
+    if (update.producer_id == ProducerId(0) || update.kind == WindowUpdate::Kind::PART_OF_BATCH)
+        return;
+    if (pending_.size() == PENDING_RECORDS_MAX) advance(pending_.front().last);
+    pending_.push_back(update);
 }
 
 const ProducerWindows* CommittedWindows::advance(Sequence committed) {
-    for (; !pending_.empty() && pending_.front().sequence <= committed; pending_.pop_front()) {
-        const auto& [producer_id, producer_seq, sequence, batch_index] = pending_.front();
-        if (batch_index) {
-            windows_.batches().on_record(producer_id, producer_seq, sequence,
-                                         {.index = *batch_index, .is_last = true});
-        } else {
-            windows_.on_record(producer_id, producer_seq, sequence);
-        }
-        newest_ = sequence;
+    for (; !pending_.empty() && pending_.front().last <= committed; pending_.pop_front()) {
+        windows_.apply(pending_.front());
+        newest_ = pending_.front().last;
     }
     return newest_ <= committed ? &windows_ : nullptr;
 }

@@ -16,21 +16,14 @@ class CommittedWindows {
         : windows_(current.clone()), newest_(end) {}
 
     // Of a batch, only the last record matters.
-    void on_appended(const Record& record, Sequence sequence);
+    void on_appended(const WindowUpdate& update);
     // Returns the windows as of this sequence, or null if they hold a later record.
     const ProducerWindows* advance(Sequence committed);
 
   private:
-    struct Pending {
-        ProducerId producer_id;
-        ProducerSeq producer_seq;
-        Sequence sequence;
-        std::optional<std::uint32_t> batch_index;
-    };
-
     ProducerWindows windows_;
     Sequence newest_;  // no later record has changed them
-    std::deque<Pending> pending_;
+    std::deque<WindowUpdate> pending_;
 };
 
 }  // namespace mortar

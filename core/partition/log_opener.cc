@@ -30,6 +30,7 @@ Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSyn
         open_windows(fiber, env_, folder, *opened.log, opened.log->flushed_sequence());
     if (windows.ok()) {
         opened.windows = std::move(windows->windows);
+        opened.spans = std::move(windows->spans);
         opened.known_committed = std::max(opened.known_committed, windows->known_committed);
     } else if (!opened.log->faulty_from().has_value()) {
         // Reading replayed records may need their write-back. Its disk error is the cause, and must not stop the node.

@@ -169,9 +169,12 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
     while (rewritten.last() < through &&
            !rewritten.end_if_full(opener_.options().segment_max_bytes)) {
         const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));
+        // The directory was converted meanwhile, and these records may need the block layout.
+        if (log->writes_blocks() != rewritten.layout().has_blocks()) return changed_meanwhile(key);
         MORTAR_TRY(rewritten.add(fiber, records));
     }
-    if (rewritten.last() > through)
+    // A corrupt log may claim only the first sequence of its last record.
+    if (rewritten.last() > through && !(part->is_at_end && through == part->last))
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "more records than asked for");
     MORTAR_TRY(rewritten.sync(fiber));
 

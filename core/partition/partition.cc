@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/base/varint.h"
 #include "core/base/work.h"
 #include "core/env/raise_alarm.h"
 #include "core/fiber/large_buffer.h"
@@ -20,6 +21,20 @@ namespace {
 void count_appended(const Record& record) {
     count_work(&WorkCounts::records, 1);
     count_work(&WorkCounts::bytes, 2 * record.value.size());
+}
+
+// As Arrivals counts them. A native batch has three lengths before each message (core/batch/native_batch.h).
+std::uint64_t message_bytes_of(const Record& record) {
+    if (record.kind != RecordKind::NATIVE_BATCH) return record.key.size() + record.value.size();
+    std::uint64_t bytes = 0;
+    for (ByteReader reader(record.value); !reader.failed() && reader.remaining() > 0;) {
+        const std::uint64_t key_bytes = read_varint(reader);
+        const std::uint64_t value_bytes = read_varint(reader);
+        const std::uint64_t extensions_bytes = read_varint(reader);
+        bytes += reader.bytes(key_bytes + value_bytes).size();
+        (void)reader.bytes(extensions_bytes);
+    }
+    return bytes;
 }
 
 }  // namespace
@@ -59,7 +74,8 @@ Partition::Partition(const Parts& parts, PartitionKey key, OpenedLog opened)
       key_(key),
       state_(State::OPEN),
       log_(std::move(opened.log)),
-      windows_(std::move(opened.windows)) {
+      windows_(std::move(opened.windows)),
+      uncommitted_spans_(std::move(opened.spans)) {
     adopt_log(opened.known_committed);
 }
 
@@ -67,6 +83,7 @@ Partition::Partition(const Parts& parts, PartitionKey key,
                      std::shared_ptr<PartitionLog> placeholder)
     : parts_(parts), key_(key), state_(State::UNOPENED), log_(std::move(placeholder)) {
     check_invariants();
+    event_times_ = {};
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
     parts_.replacer.reopen_later(key_);
 }
@@ -142,6 +159,7 @@ void Partition::take_log(OpenedLog opened) {
     log_ = std::move(opened.log);
     replace_windows(std::move(opened.windows));
     uncommitted_batches_.on_truncated(log_->last_sequence());
+    uncommitted_spans_ = std::move(opened.spans);
     adopt_log(opened.known_committed);
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_state_changed(*this);
@@ -187,9 +205,9 @@ void Partition::count_unflushed(std::uint64_t bytes) {
 // --- producer windows
 
 void Partition::feed_windows(const Record& record, Sequence sequence) {
-    windows_.on_record(record, sequence);
-    if (committed_windows_ != nullptr && !windows_.batches().unfinished_from())
-        committed_windows_->on_appended(record, sequence);
+    const WindowUpdate update(record, sequence);
+    windows_.apply(update);
+    if (committed_windows_ != nullptr) committed_windows_->on_appended(update);
 }
 
 void Partition::replace_windows(ProducerWindows windows) {
@@ -242,6 +260,7 @@ Sequence Partition::commit_seq() const {
 
 void Partition::advance_commit(Sequence committed) {
     Sequence reached = uncommitted_batches_.commit(std::min(committed, log_->last_sequence()));
+    reached = uncommitted_spans_.commit(reached);
     if (const std::optional<Sequence> incomplete = incomplete_batch())
         reached = std::min(reached, Sequence(incomplete->value - 1));
     if (reached <= commit_seq_) return;
@@ -253,7 +272,7 @@ void Partition::advance_commit(Sequence committed) {
 }
 
 void Partition::raise_commit_floor(Sequence known) {
-    readable_seen_ = std::max(readable_seen_, known);
+    readable_seen_ = uncommitted_spans_.round_up(std::max(readable_seen_, known));
     commit_seq_ = std::max(commit_seq_, readable_seen_);
     // Nobody can say what a closed log holds: take_log asks again.
     const bool has_lost = !is_closed() && flushed() < readable_seen_;
@@ -304,13 +323,14 @@ void Partition::quarantine(Quarantine reason) {
 
 Result<Sequence> Partition::append(const Record& record) {
     count_appended(record);
-    const Sequence sequence = MORTAR_TRY(log_->append(record));
+    const Sequence last = MORTAR_TRY(log_->append(record));
+    const Sequence sequence(last.value - (record.span - 1));
     MORTAR_ASSERT(state_ == State::OPEN);
     MORTAR_ASSERT(sequence > commit_seq());  // V3: nothing is committed before it is written
     const std::optional<Sequence> batch_from = windows_.batches().unfinished_from();
     feed_windows(record, sequence);
     if (batch_from && !windows_.batches().unfinished_from())
-        uncommitted_batches_.add(*batch_from, sequence);
+        uncommitted_batches_.add(*batch_from, last);
     note_arrival(record, sequence, parts_.env.clock.recent());
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
@@ -319,12 +339,16 @@ Result<Sequence> Partition::append(const Record& record) {
     latest_time_epoch_ = record.leader_epoch;
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_appended(*this);
-    return sequence;
+    return last;
 }
 
 void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime now) {
-    arrivals_.add(sequence, record.key.size() + record.value.size(), now);
-    if (record.producer_id.value == 0) ++non_idempotent_count_;
+    event_times_.forget_through(log_->trimmed().last);
+    event_times_.on_appended(record, sequence);
+    arrivals_.add(sequence, message_bytes_of(record), now, record.span);
+    if (record.span > 1) uncommitted_spans_.add(sequence, sequence.plus(record.span - 1));
+    if (record.producer_id.value == 0 && record.kind != RecordKind::GAP)
+        non_idempotent_count_ += record.span;
 }
 
 Result<void> Partition::append_bytes(ByteSpan records) {
@@ -372,6 +396,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     replace_windows(std::move(kept.windows));
     arrivals_.on_truncated(keep_through);
     uncommitted_batches_.on_truncated(keep_through);
+    uncommitted_spans_.on_truncated(keep_through);
     if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;
     check_invariants();
     count_unflushed(log_->unflushed_bytes());

@@ -21,6 +21,7 @@
 #include "core/fiber/event.h"
 #include "core/log/partition_log.h"
 #include "core/partition/arrivals.h"
+#include "core/partition/event_time_index.h"
 #include "core/partition/producer_window.h"
 #include "core/partition/uncommitted_batches.h"
 #include "core/replica/replicated_log.h"
@@ -35,6 +36,7 @@ struct OpenedLog {
     std::shared_ptr<PartitionLog> log;
     ProducerWindows windows;
     Sequence known_committed;  // by its own files
+    UncommittedBatches spans = {};
 };
 
 class Partition final : public ReplicatedLog {
@@ -111,6 +113,7 @@ class Partition final : public ReplicatedLog {
     WindowEncoding stored_window_encoding() const;
     const Arrivals& arrivals() const { return arrivals_; }
     void restore_arrivals(const std::vector<Arrivals::Mark>& marks) { arrivals_.restore(marks); }
+    EventTimeIndex& event_times() { return event_times_; }
     // Messages without a producer_id that came in this life.
     std::uint64_t non_idempotent_count() const { return non_idempotent_count_; }
     // The highest timestamp that this node gave a record while it led in that epoch.
@@ -161,7 +164,7 @@ class Partition final : public ReplicatedLog {
     // and when the partition goes away.
     Event& committed() { return committed_; }
 
-    // Into log and windows. LOG_CLOSED.
+    // Into log and windows. Returns the record's last sequence. LOG_CLOSED.
     Result<Sequence> append(const Record& record);
     // log().read, safe against the log being opened again meanwhile.
     Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through,
@@ -187,6 +190,7 @@ class Partition final : public ReplicatedLog {
     bool awaits_reopening() const { return state_ != State::OPEN && state_ != State::REPLACING; }
     bool has_log_ended() const { return state_ != State::OPEN && state_ != State::FAILED; }
     // Everything up to here was committed and synced on this node. A log that ends before it is quarantined.
+    // It may be a client's position inside a record, all of which is then committed.
     void raise_commit_floor(Sequence known);
     // A log writes what it got from the journal as soon as it is open, and may have failed before anybody listened.
     void report_early_failure();
@@ -241,12 +245,14 @@ class Partition final : public ReplicatedLog {
     ProducerWindows windows_;
     std::unique_ptr<CommittedWindows> committed_windows_;
     Arrivals arrivals_;
+    EventTimeIndex event_times_;
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;
     std::uint64_t latest_unix_ms_ = 0;
     std::uint64_t latest_event_unix_ms_ = 0;
     Sequence inherited_end_;
-    UncommittedBatches uncommitted_batches_;
+    UncommittedBatches uncommitted_batches_;  // of several records, appended as leader
+    UncommittedBatches uncommitted_spans_;    // of one record
     Sequence commit_seq_;     // as told; the log may end before it since it was opened again
     Sequence readable_seen_;  // the highest readable_seq there ever was
     std::size_t hurry_count_ = 0;

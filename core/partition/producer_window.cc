@@ -75,6 +75,20 @@ WindowEncoding encoding_of_windows(ByteSpan file) {
     return WindowEncoding{reader.u8()};
 }
 
+WindowUpdate::WindowUpdate(const Record& record, Sequence sequence)
+    : producer_id(record.producer_id),
+      last_seq(record.producer_seq.value + record.span - 1),
+      last(sequence.plus(record.span - 1)) {
+    if (has_span(record.kind)) {
+        // A gap may be longer, but has no producer.
+        count = static_cast<std::uint32_t>(std::min(record.span, BATCH_SPAN_MAX));
+        if (record.kind == RecordKind::KAFKA_BATCH) kind = Kind::END_OF_BATCH;
+    } else if (const std::optional<BatchMark> mark = batch_mark_of(record)) {
+        count = mark->index + 1;
+        kind = mark->is_last ? Kind::END_OF_BATCH : Kind::PART_OF_BATCH;
+    }
+}
+
 WindowVerdict ProducerWindows::check(ProducerId producer_id, ProducerSeq producer_seq) const {
     using Kind = WindowVerdict::Kind;
     if (producer_id == ProducerId(0)) return {Kind::NEXT, {}, {}};
@@ -91,8 +105,8 @@ WindowVerdict ProducerWindows::check(ProducerId producer_id, ProducerSeq produce
     return {Kind::DUPLICATE, *original, {}};
 }
 
-void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq,
-                                Sequence sequence) {
+void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
+                                std::uint64_t count) {
     if (producer_id == ProducerId(0)) return;
     const auto found = by_id_.find(producer_id);
     if (found != by_id_.end()) {
@@ -101,23 +115,28 @@ void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq
         producers_.push_back({producer_id, {}, {}});
         by_id_.emplace(producer_id, std::prev(producers_.end()));
     }
-    remember(producers_.back(), producer_seq, sequence);
+    remember(producers_.back(), producer_seq, {sequence, count});
     if (producers_.size() <= PRODUCER_COUNT_MAX) return;
     by_id_.erase(producers_.front().producer_id);
     producers_.pop_front();
 }
 
-void ProducerWindows::on_record(const Record& record, Sequence sequence) {
-    if (const std::optional<BatchMark> mark = batch_mark_of(record))
-        return batches_.on_record(record.producer_id, record.producer_seq, sequence, *mark);
+void ProducerWindows::apply(const WindowUpdate& update) {
+    const std::uint32_t earlier_count = update.count - 1;
+    if (update.kind != WindowUpdate::Kind::NATIVE) {
+        const bool is_last = update.kind == WindowUpdate::Kind::END_OF_BATCH;
+        return batches_.on_record(update.producer_id, update.last_seq, update.last,
+                                  {.index = earlier_count, .is_last = is_last});
+    }
     batches_.on_other_record();
-    on_record(record.producer_id, record.producer_seq, sequence);
+    on_record(update.producer_id, ProducerSeq(update.last_seq.value - earlier_count),
+              Sequence(update.last.value - earlier_count), update.count);
 }
 
-void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence) {
+void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, SequenceRun run) {
     if (producer_seq != producer.last_seq.next()) producer.sequences = {};
-    producer.last_seq = producer_seq;
-    producer.sequences.append({sequence, 1});
+    producer.last_seq = ProducerSeq(producer_seq.value + run.count - 1);
+    producer.sequences.append(run);
 }
 
 bool ProducerWindows::add(Producer producer) {

@@ -47,15 +47,31 @@ struct WindowVerdict {
     ProducerSeq expected;  // with GAP: last + 1
 };
 
+// All that the windows need of a record. None of it comes from the value.
+struct WindowUpdate {
+    enum class Kind : std::uint8_t { NATIVE, PART_OF_BATCH, END_OF_BATCH };
+
+    // sequence: the record's first.
+    WindowUpdate(const Record& record, Sequence sequence);
+
+    ProducerId producer_id;
+    ProducerSeq last_seq;
+    Sequence last;
+    std::uint32_t count = 1;  // the messages of the record, or of its Kafka batch so far
+    Kind kind = Kind::NATIVE;
+};
+
 class ProducerWindows {
   public:
     // producer_id 0 (no idempotence) is always NEXT.
     WindowVerdict check(ProducerId producer_id, ProducerSeq producer_seq) const;
     // The record is in the log at this sequence. Total: what check would have refused starts the
-    // producer anew.
-    void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence);
-    // For any record: one of a batch goes to batches().
-    void on_record(const Record& record, Sequence sequence);
+    // producer anew. count: of its messages, the first of which has these numbers.
+    void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
+                   std::uint64_t count = 1);
+    // For any record, in a time that does not depend on its span. Those of Kafka producers go to batches().
+    void on_record(const Record& record, Sequence sequence) { apply({record, sequence}); }
+    void apply(const WindowUpdate& update);
     const BatchWindows& batches() const { return batches_; }
     BatchWindows& batches() { return batches_; }
     ProducerWindows clone() const;
@@ -94,7 +110,7 @@ class ProducerWindows {
         Sequence last;     // later records are left out
         std::size_t runs_max = PRODUCER_WINDOW_COUNT;
     };
-    static void remember(Producer& producer, ProducerSeq producer_seq, Sequence sequence);
+    static void remember(Producer& producer, ProducerSeq producer_seq, SequenceRun run);
     // False if it is there already.
     bool add(Producer producer);
     ByteVector encode_selection(const Selection& selection, WindowEncoding encoding,

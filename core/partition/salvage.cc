@@ -26,12 +26,15 @@ struct Run {
 Result<std::optional<RecordScan::Found>> step_over(Fiber& fiber, File& file, RecordScan& scan,
                                                    Sequence corrupt) {
     const std::uint64_t place = scan.place();
-    std::array<std::byte, RECORD_LEN_FIELD_BYTES> length{};
-    MORTAR_TRY(file.read_at(fiber, place, length));
-    const std::uint64_t after = place + length.size() + load_be<std::uint32_t>(length.data());
-    if (after + RECORD_FIXED_BYTES > block_ceil(place)) return std::optional<RecordScan::Found>();
+    std::array<std::byte, RECORD_FIXED_BYTES + RECORD_SPAN_BYTES> head{};
+    MORTAR_TRY(file.read_at(fiber, place, head));
+    const std::uint64_t after =
+        place + RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
+    const Sequence next(corrupt.value + unverified_span(head));
+    if (next <= corrupt || after + RECORD_FIXED_BYTES > block_ceil(place))
+        return std::optional<RecordScan::Found>();
     scan.set_place(after);
-    const std::optional<RecordScan::Found> found = MORTAR_TRY(scan.next(fiber, corrupt.next()));
+    const std::optional<RecordScan::Found> found = MORTAR_TRY(scan.next(fiber, next));
     if (!found) scan.set_place(place);
     return found;
 }
@@ -143,7 +146,7 @@ class Salvager {
                 run.first = record.sequence;
                 run.first_epoch = record.leader_epoch;
             }
-            run.end = {record.sequence, record.leader_epoch};
+            run.end = {record.last(), record.leader_epoch};
             return Result<void>();
         });
         if (read.is(ErrorCode::NOT_FOUND) || read.is(ErrorCode::IO_ERROR)) return Run{base};
@@ -168,8 +171,8 @@ class Salvager {
             if (!found && base < next && next < last)
                 found = MORTAR_TRY(step_over(fiber, *file, scan, next));
             if (!found) found = MORTAR_TRY(scan.search(fiber, next, last, false, UINT64_MAX));
-            if (!found) break;
-            next = found->record.sequence.next();
+            if (!found || found->record.last() > last) break;
+            next = found->record.last().next();
             if (layout || found->record.sequence > base) MORTAR_TRY(on_record(*found));
             fiber.scheduler().yield_if_due(fiber);
         }
@@ -183,7 +186,7 @@ class Salvager {
         ByteVector records;
         const auto add = [&](const RecordScan::Found& found) -> Result<void> {
             if (found.record.sequence >= run.first) ByteWriter(records).bytes(found.bytes);
-            if (records.size() < SCAN_BLOCK_BYTES_MAX && found.record.sequence < run.end.last)
+            if (records.size() < SCAN_BLOCK_BYTES_MAX && found.record.last() < run.end.last)
                 return {};
             return copy.add(fiber, std::exchange(records, {}));
         };

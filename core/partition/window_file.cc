@@ -9,6 +9,8 @@ namespace {
 // The most that encode can give; more than that is damage.
 constexpr std::uint64_t FILE_BYTES_MAX =
     32 + PRODUCER_COUNT_MAX * (20 + PRODUCER_WINDOW_COUNT * 20) + BatchWindows::ENCODED_BYTES_MAX;
+// Without the file the whole log is read, but a leader leaves fewer records than this uncommitted.
+constexpr std::ptrdiff_t RECENT_SPAN_COUNT = 1 << 20;
 
 Result<ProducerWindows::Decoded> load(Fiber& fiber, Disk& disk, const std::string& path) {
     const ByteVector bytes = MORTAR_TRY(read_whole_file(fiber, disk, path, FILE_BYTES_MAX));
@@ -19,6 +21,36 @@ Result<ProducerWindows::Decoded> load(Fiber& fiber, Disk& disk, const std::strin
 // the operator's.
 bool counts_as_absent(ErrorCode code) {
     return code == ErrorCode::NOT_FOUND || code == ErrorCode::DAMAGED;
+}
+
+// DAMAGED if the state ends inside a record, and so was not derived from this log.
+Result<void> feed_from_log(Fiber& fiber, const std::string& folder, PartitionLog& log,
+                           Sequence through, ProducerWindows::Decoded& state,
+                           UncommittedBatches& spans) {
+    if (state.through < log.trimmed().last) {
+        MORTAR_SOMETIMES(true, "windows: taken from the start file");
+        const LogStart start = MORTAR_TRY(log.read_start(fiber));
+        state =
+            MORTAR_TRY(ProducerWindows::decode(start.state, join_path(folder, START_FILE_NAME)));
+    }
+    MORTAR_SOMETIMES(through > state.through && state.through > Sequence(0),
+                     "windows: fed from the tail");
+    while (state.through < through) {
+        const RecordBatch batch =
+            MORTAR_TRY(log.read(fiber, state.through.next(), through, WINDOW_REBUILD_READ_BYTES));
+        MORTAR_ASSERT(!batch.records.empty());
+        for (const Record& record : batch.records) {
+            if (record.sequence != state.through.next())
+                return make_error(ErrorCode::DAMAGED,
+                                  folder + ": the producer windows end inside record " +
+                                      std::to_string(record.sequence.value));
+            state.windows.on_record(record, record.sequence);
+            state.through = record.last();
+            if (record.span > 1) spans.add(record.sequence, record.last());
+        }
+        spans.forget_oldest(RECENT_SPAN_COUNT);
+    }
+    return {};
 }
 
 }  // namespace
@@ -40,26 +72,18 @@ Result<OpenedWindows> open_windows(Fiber& fiber, Env& env, const std::string& fo
         MORTAR_SOMETIMES(true, "windows: their file is damaged");
         raise_alarm(env.log, Alarm::PRODUCER_WINDOWS_DAMAGED, {{"detail", loaded.error().detail}});
     }
-    if (state.through < log.trimmed().last) {
-        MORTAR_SOMETIMES(true, "windows: taken from the start file");
-        const LogStart start = MORTAR_TRY(log.read_start(fiber));
-        state =
-            MORTAR_TRY(ProducerWindows::decode(start.state, join_path(folder, START_FILE_NAME)));
-    }
     MORTAR_SOMETIMES(known_committed > through, "windows: ahead of their log");
-    MORTAR_SOMETIMES(through > state.through && state.through > Sequence(0),
-                     "windows: fed from the tail");
-    while (state.through < through) {
-        const RecordBatch batch =
-            MORTAR_TRY(log.read(fiber, state.through.next(), through, WINDOW_REBUILD_READ_BYTES));
-        MORTAR_ASSERT(!batch.records.empty());
-        for (const Record& record : batch.records) {
-            MORTAR_ASSERT(record.sequence == state.through.next());
-            state.windows.on_record(record, record.sequence);
-            state.through = record.sequence;
-        }
+    const bool uses_file = state.through > log.trimmed().last;
+    UncommittedBatches spans;
+    Result<void> fed = feed_from_log(fiber, folder, log, through, state, spans);
+    if (uses_file && fed.is(ErrorCode::DAMAGED)) {
+        raise_alarm(env.log, Alarm::PRODUCER_WINDOWS_DAMAGED, {{"detail", fed.error().detail}});
+        state = {};
+        known_committed = {};
+        fed = feed_from_log(fiber, folder, log, through, state, spans);
     }
-    return OpenedWindows{std::move(state.windows), known_committed};
+    MORTAR_TRY(fed);
+    return OpenedWindows{std::move(state.windows), known_committed, std::move(spans)};
 }
 
 Result<void> save_windows(Fiber& fiber, Disk& disk, const std::string& folder,

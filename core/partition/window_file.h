@@ -19,6 +19,7 @@
 #include "core/fiber/event.h"
 #include "core/log/partition_log.h"
 #include "core/partition/producer_window.h"
+#include "core/partition/uncommitted_batches.h"
 
 namespace mortar {
 
@@ -26,8 +27,9 @@ inline constexpr std::string_view WINDOW_FILE_NAME = "producers.mqp";
 inline constexpr std::uint64_t WINDOW_REBUILD_READ_BYTES = 1024 * 1024;
 
 struct OpenedWindows {
-    ProducerWindows windows;   // as of everything up to through
-    Sequence known_committed;  // the file says that all up to here was committed and synced
+    ProducerWindows windows;        // as of everything up to through
+    Sequence known_committed;       // the file says that all up to here was committed and synced
+    UncommittedBatches spans = {};  // the later records that cover several sequences
 };
 // through: at most what the log has flushed.
 Result<OpenedWindows> open_windows(Fiber& fiber, Env& env, const std::string& folder,

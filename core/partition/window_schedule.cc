@@ -13,14 +13,17 @@ constexpr std::uint64_t REPLAYED_BYTES_PER_SAVED_BYTE = 2;
 // Packing is to save space and writes, not to make saves more frequent.
 constexpr std::uint64_t PACKED_BYTE_WEIGHT = 8;
 
-// Assumes that the records of a segment are equally large.
+// Assumes that each sequence of a segment takes the same space.
 std::uint64_t estimate_bytes_after(const PartitionLog& log, Sequence after) {
     std::uint64_t bytes = 0;
     Sequence previous = log.trimmed().last;
     for (const SegmentExtent& segment : log.extents()) {
         if (const Sequence from = std::max(previous, after); segment.last > from) {
-            bytes += segment.size_bytes * sequence_distance(from, segment.last) /
-                     sequence_distance(previous, segment.last);
+            // After a large gap the product would overflow.
+            const std::uint64_t all = sequence_distance(previous, segment.last);
+            const std::uint64_t unit = 1 + all / UINT32_MAX;
+            bytes +=
+                segment.size_bytes * (sequence_distance(from, segment.last) / unit) / (all / unit);
         }
         previous = segment.last;
     }

@@ -156,14 +156,14 @@ TEST(TailCache, what_it_drops_the_writer_does_not_keep_either) {
     ASSERT_TRUE(world.run([&](Fiber&) {
         const Result<LogWriter::Appended> appended = append(writer, "a");
         ASSERT_TRUE(appended.ok());
-        cache.add(Sequence(1), *appended);
+        cache.add(Sequence(1), Sequence(1), *appended);
         chunk = appended->chunk;
     }));
     EXPECT_FALSE(chunk.expired());
     ASSERT_TRUE(world.run([&](Fiber&) {
         const Result<LogWriter::Appended> appended = append(other_writer, "b");
         ASSERT_TRUE(appended.ok());
-        other.add(Sequence(1), *appended);
+        other.add(Sequence(1), Sequence(1), *appended);
     }));
     EXPECT_TRUE(chunk.expired());
     EXPECT_FALSE(cache.holds(Sequence(1)));
@@ -173,7 +173,7 @@ TEST(TailCache, what_it_drops_the_writer_does_not_keep_either) {
     ASSERT_TRUE(world.run([&](Fiber& fiber) {
         const Result<LogWriter::Appended> appended = writer.append(ByteVector(100));
         ASSERT_TRUE(appended.ok());
-        cache.add(Sequence(2), *appended);
+        cache.add(Sequence(2), Sequence(2), *appended);
         EXPECT_TRUE(cache.holds(Sequence(2)));
         ASSERT_TRUE(writer.close(fiber).ok());
         ASSERT_TRUE(other_writer.close(fiber).ok());

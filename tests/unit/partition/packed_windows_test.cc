@@ -123,7 +123,7 @@ TEST(CommittedWindows, forget_nothing_in_favor_of_uncommitted_records) {
     EXPECT_EQ(committed.advance(Sequence(0)), nullptr);
     for (std::size_t producer = 1; producer <= PRODUCER_COUNT_MAX; ++producer) {
         history.publish(producer);
-        committed.on_appended(history.records.back(), history.end);
+        committed.on_appended({history.records.back(), history.end});
     }
     EXPECT_EQ(history.windows.check(ProducerId(1), ProducerSeq(1)).kind, WindowVerdict::Kind::NEXT);
     EXPECT_EQ(committed.advance(Sequence(PRODUCER_COUNT_MAX))

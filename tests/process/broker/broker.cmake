@@ -144,6 +144,8 @@ foreach(suite Refusals Unusual)
   add_test(NAME process.certificate_${suite} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/certificate_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
   set_tests_properties(process.certificate_${suite} PROPERTIES TIMEOUT 300 LABELS asan)
 endforeach()
+add_test(NAME process.native_batches COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/native_batches_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.native_batches PROPERTIES TIMEOUT 300)
 add_test(NAME process.name_outage COMMAND python3 -B ${PROCESS_DIR}/broker/name_outage_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.name_outage PROPERTIES TIMEOUT 300 SKIP_RETURN_CODE 77)
 

@@ -17,6 +17,19 @@ struct CountOnDestroy {
     ~CountOnDestroy() { ++count; }
 };
 
+TEST(Fiber, cannot_suspend_while_a_no_suspension_lives) {
+    ManualWorld world;
+    const auto run = [&](bool yields_inside) {
+        world.scheduler.spawn("test", [yields_inside](Fiber& fiber) {
+            if (const NoSuspension guard(fiber); yields_inside) fiber.scheduler().yield(fiber);
+            fiber.scheduler().yield(fiber);
+        });
+        world.scheduler.run_all();
+    };
+    run(false);
+    EXPECT_DEATH(run(true), "may_suspend_");
+}
+
 TEST(Fiber, sleeps_in_order_of_deadline_then_of_parking) {
     ManualWorld world;
     std::string order;

@@ -90,6 +90,7 @@ struct StoredRecord {
     Record record;
     ByteVector key;
     ByteVector value;
+    ByteVector extensions;
 };
 
 // What is on the disk of a fake log; it outlives the FakeLog objects that are opened on it.
@@ -97,6 +98,18 @@ struct FakeLogDisk {
     std::vector<StoredRecord> records;
     std::size_t flushed_count = 0;
     LogEnd trimmed;
+
+    Sequence end_of(std::size_t count) const {
+        return count == 0 ? Sequence(0) : records[count - 1].record.last();
+    }
+    // Of the record that covers it.
+    std::size_t index_of(Sequence sequence) const {
+        const auto is_before = [&](const StoredRecord& each) {
+            return each.record.last() < sequence;
+        };
+        return static_cast<std::size_t>(
+            std::partition_point(records.begin(), records.end(), is_before) - records.begin());
+    }
 };
 
 class FakeLog : public PartitionLog {
@@ -107,10 +120,11 @@ class FakeLog : public PartitionLog {
         if (failure_.has_value()) return make_error(ErrorCode::LOG_CLOSED);
         StoredRecord stored{record,
                             {record.key.begin(), record.key.end()},
-                            {record.value.begin(), record.value.end()}};
+                            {record.value.begin(), record.value.end()},
+                            {record.extensions.begin(), record.extensions.end()}};
         stored.record.sequence = last_sequence().next();
         disk_.records.push_back(std::move(stored));
-        unflushed_bytes_ += record_bytes(record.key.size(), record.value.size());
+        unflushed_bytes_ += record_bytes(record);
         return last_sequence();
     }
     Result<void> append_bytes(ByteSpan records,
@@ -123,13 +137,13 @@ class FakeLog : public PartitionLog {
         }
         return {};
     }
-    Sequence last_sequence() const override { return Sequence(disk_.records.size()); }
+    Sequence last_sequence() const override { return disk_.end_of(disk_.records.size()); }
     LogEnd end() const override {
         return disk_.records.empty()
                    ? LogEnd{}
                    : LogEnd{last_sequence(), disk_.records.back().record.leader_epoch};
     }
-    Sequence flushed_sequence() const override { return Sequence(disk_.flushed_count); }
+    Sequence flushed_sequence() const override { return disk_.end_of(disk_.flushed_count); }
     std::uint64_t unflushed_bytes() const override { return unflushed_bytes_; }
     void set_on_flushed(std::function<void()> on_flushed) override {
         on_flushed_ = std::move(on_flushed);
@@ -142,11 +156,13 @@ class FakeLog : public PartitionLog {
     Result<RecordBatch> read(Fiber&, Sequence from, Sequence through, std::uint64_t) override {
         if (from <= disk_.trimmed.last) return make_error(ErrorCode::NOT_FOUND, "trimmed");
         RecordBatch batch;
-        for (std::uint64_t s = from.value; s <= through.value && batch.records.size() < 100; ++s) {
-            StoredRecord& stored = disk_.records[s - 1];
+        for (std::size_t i = disk_.index_of(from);
+             disk_.end_of(i) < through && batch.records.size() < 100; ++i) {
+            StoredRecord& stored = disk_.records[i];
             Record record = stored.record;
             record.key = stored.key;
             record.value = stored.value;
+            record.extensions = stored.extensions;
             batch.records.push_back(record);
         }
         return batch;
@@ -158,15 +174,15 @@ class FakeLog : public PartitionLog {
         for (const Record& record : batch.records)
             encode_record(*all, record);
         RecordBytes bytes;
-        bytes.first = from;
-        bytes.last = batch.records.back().sequence;
+        bytes.first = batch.records.front().sequence;
+        bytes.last = batch.records.back().last();
         bytes.parts.push_back(*all);
         bytes.size_bytes = all->size();
         bytes.owners.push_back(std::move(all));
         return bytes;
     }
     Result<LeaderEpoch> epoch_at(Fiber&, Sequence sequence) override {
-        return disk_.records[sequence.value - 1].record.leader_epoch;
+        return disk_.records[disk_.index_of(sequence)].record.leader_epoch;
     }
     LogStats stats() const override { return {}; }
     KnownSynced known_synced() const override { return {}; }
@@ -192,7 +208,7 @@ class FakeLog : public PartitionLog {
     bool writes_blocks() const override { return false; }
     void skip_write_back() override {}
     Result<void> cut(Fiber&, Sequence keep_through) override {
-        disk_.records.resize(keep_through.value);
+        disk_.records.resize(disk_.index_of(keep_through.next()));
         disk_.flushed_count = disk_.records.size();
         unflushed_bytes_ = 0;
         return {};

@@ -619,6 +619,49 @@ TEST_F(SessionTest, R1_answers_what_came_before_an_error_that_closes) {
     });
 }
 
+TEST_F(SessionTest, R1_batches_pubs_up_to_another_request_or_a_pub_that_closes) {
+    for (std::uint16_t format = 2; format <= 4; ++format)
+        metadata.state.apply({MutationId(format), LeaderEpoch(1), 0, FormatRaised{format}});
+    client([this](Fiber& fiber) {
+        RawClient c(fiber, clients);
+        c.connect(fiber);
+        c.must_send(fiber,
+                    joined({pub_frame(5, 1), pub_frame(5, 2), frame_of(wire::Ping{}),
+                            pub_frame(5, 3), pub_frame(5, 4),
+                            raw_frame(static_cast<std::uint8_t>(Op::PUB), 3), pub_frame(5, 5)}));
+        sleep(fiber, milliseconds(100));
+        EXPECT_EQ(log().last_sequence(), Sequence(4));
+        EXPECT_EQ(appended(), 2u);
+        log().flush();
+        for (std::uint64_t seq = 1; seq <= 4; ++seq) {
+            EXPECT_EQ(c.read(fiber).pub.sequence, Sequence(seq));
+            if (seq != 2) continue;
+            EXPECT_EQ(c.read(fiber).op, Op::PING);
+        }
+        EXPECT_EQ(c.read(fiber).code, ErrorCode::MALFORMED_PAYLOAD);
+        EXPECT_TRUE(c.is_closed(fiber));
+    });
+}
+
+TEST_F(SessionTest, R1_stops_reading_at_1024_unanswered_inside_a_batch) {
+    for (std::uint16_t format = 2; format <= 4; ++format)
+        metadata.state.apply({MutationId(format), LeaderEpoch(1), 0, FormatRaised{format}});
+    client([this](Fiber& fiber) {
+        RawClient c(fiber, clients);
+        c.connect(fiber);
+        ByteVector all;
+        for (std::uint64_t seq = 1; seq <= 1500; ++seq)
+            ByteWriter(all).bytes(pub_frame(5, seq));
+        c.must_send(fiber, all);
+        sleep(fiber, milliseconds(500));
+        EXPECT_EQ(log().last_sequence(), Sequence(UNANSWERED_COUNT_MAX));
+        EXPECT_LT(appended(), UNANSWERED_COUNT_MAX / 8);
+        log().flush();
+        sleep(fiber, milliseconds(500));
+        EXPECT_EQ(log().last_sequence(), Sequence(1500));
+    });
+}
+
 TEST_F(SessionTest, C1_any_other_frame_ends_a_waiting_pull) {
     client([this](Fiber& fiber) {
         RawClient c(fiber, clients);

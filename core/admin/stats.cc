@@ -222,6 +222,7 @@ void write_group(JsonWriter& writer, const GroupStatus& group) {
     write_known(writer.key("waiting_retry"), group.is_known, group.waiting_retry);
     write_known(writer.key("not_yet_settled"), group.is_known, group.not_yet_settled);
     write_known(writer.key("expired"), group.is_known, group.expired);
+    write_known(writer.key("skipped"), group.is_known, group.skipped);
 }
 
 void write_group_partition(JsonWriter& writer, const GroupPartitionStatus& partition) {

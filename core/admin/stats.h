@@ -206,6 +206,7 @@ struct GroupStatus {
     std::vector<GroupPartitionStatus> partitions;
     std::vector<ParkedStatus> parked_messages;  // the first PARKED_LISTED_MAX
     std::uint64_t expired = 0;                  // since the group began
+    std::uint64_t skipped = 0;
 };
 
 inline constexpr std::size_t PARKED_LISTED_MAX = 100;

@@ -257,6 +257,7 @@ GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& gro
         status.dead = totals.dead;
         status.parked = totals.parked;
         status.expired = totals.expired;
+        status.skipped = totals.skipped;
         status.not_yet_settled = totals.not_yet_settled;
         status.retries = totals.retries;
         status.is_stalled = delivery->is_stalled(group.group_id);

@@ -16,18 +16,19 @@ void GroupTotals::add(const DeliveryBook& book, Sequence start_after, Sequence c
     dropped += book.dropped_count();
     dlq += book.counts().dead;
     expired += book.counts().expired;
+    skipped += book.counts().skipped;
     retries += book.counts().retries;
 }
 
 std::optional<std::string> find_imbalance(const GroupTotals& totals, bool is_quiet) {
     const std::uint64_t settled =
-        totals.acknowledged + totals.dead + totals.parked + totals.expired;
+        totals.acknowledged + totals.dead + totals.parked + totals.expired + totals.skipped;
     if (totals.committed != settled + totals.not_yet_settled)
         return "committed " + std::to_string(totals.committed) + " != acknowledged " +
                std::to_string(totals.acknowledged) + " + dead " + std::to_string(totals.dead) +
                " + parked " + std::to_string(totals.parked) + " + expired " +
-               std::to_string(totals.expired) + " + not yet settled " +
-               std::to_string(totals.not_yet_settled);
+               std::to_string(totals.expired) + " + skipped " + std::to_string(totals.skipped) +
+               " + not yet settled " + std::to_string(totals.not_yet_settled);
     if (totals.dlq > totals.dropped || (is_quiet && totals.dlq != totals.dropped))
         return "dropped " + std::to_string(totals.dropped) + ", but " + std::to_string(totals.dlq) +
                " reached the DLQ";

@@ -20,6 +20,7 @@ struct GroupTotals {
     std::uint64_t dlq = 0;              // reached the DLQ
     std::uint64_t retries = 0;          // failures counted
     std::uint64_t expired = 0;
+    std::uint64_t skipped = 0;  // sequences without a message
 
     // start_after as the catalog has it, commit_seq of the partition's log.
     void add(const DeliveryBook& book, Sequence start_after, Sequence commit_seq);

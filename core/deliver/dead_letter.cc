@@ -59,12 +59,14 @@ struct DeadLetterWriter::Letter {
     ByteVector key;
     ByteVector value;  // empty: its path is full
     ByteVector extensions;
+    bool has_vanished = false;
 };
 
-DeadLetterWriter::DeadLetterWriter(Env& env, PartitionTable& partitions, const Admission& admission,
-                                   Publisher::Term term)
+DeadLetterWriter::DeadLetterWriter(Env& env, PartitionTable& partitions, MessageReader& messages,
+                                   const Admission& admission, Publisher::Term term)
     : env_(env),
       partitions_(partitions),
+      messages_(messages),
       admission_(admission),
       term_(std::move(term)),
       scans_(std::make_shared<Quota>(SCANS_MAX)) {}
@@ -95,6 +97,7 @@ Result<DeadLetterWriter::Fate> DeadLetterWriter::write(Fiber& fiber, const Death
     }
     if (sequence == Sequence(0)) {
         const Letter letter = MORTAR_TRY(make_letter(fiber, death));
+        if (letter.has_vanished) return Fate::VANISHED;
         if (letter.value.empty()) return Fate::PARKED;
         log = &MORTAR_TRY(find_served(twin_key))->log();
         sequence = MORTAR_TRY(append(twin_key, letter));
@@ -131,8 +134,11 @@ Result<DeadLetterWriter::Letter> DeadLetterWriter::make_letter(Fiber& fiber,
                                                                const Death& death) const {
     Partition* source = MORTAR_TRY(find_served(death.source));
     if (source->flushed() < death.sequence) return unavailable("it cannot be read yet");
-    const Result<RecordBatch> batch = source->read(fiber, death.sequence, death.sequence, 1);
+    const Result<Messages> batch =
+        messages_.read(fiber, death.source, death.sequence, death.sequence, 1);
     if (!batch.ok()) return read_failed(death.source, batch.error());
+    if (batch->is_gap())
+        return Letter{.key = {}, .value = {}, .extensions = {}, .has_vanished = true};
     const Record& record = batch->records.front();
     MORTAR_ASSERT(record.sequence == death.sequence);
 

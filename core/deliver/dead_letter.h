@@ -15,6 +15,7 @@
 
 #include "core/fiber/quota.h"
 #include "core/produce/publish.h"
+#include "core/read/message_reader.h"
 #include "core/wire/envelope.h"
 
 namespace mortar {
@@ -38,7 +39,8 @@ class DeadLetterWriter {
   public:
     enum class Fate : std::uint8_t {
         WRITTEN,
-        PARKED,  // park_reason says why
+        PARKED,    // park_reason says why
+        VANISHED,  // the message is gone, and has no letter
     };
     enum class Try : std::uint8_t {
         FIRST,        // right after this leader committed the INTENT
@@ -46,8 +48,8 @@ class DeadLetterWriter {
     };
 
     // term: that of the Publisher, whose admission judges letters too.
-    DeadLetterWriter(Env& env, PartitionTable& partitions, const Admission& admission,
-                     Publisher::Term term);
+    DeadLetterWriter(Env& env, PartitionTable& partitions, MessageReader& messages,
+                     const Admission& admission, Publisher::Term term);
     // This node leads no more: who is in write gets DLQ_UNAVAILABLE, and the next leader looks for the letter.
     void end_term() { is_ended_ = true; }
 
@@ -71,6 +73,7 @@ class DeadLetterWriter {
 
     Env& env_;
     PartitionTable& partitions_;
+    MessageReader& messages_;
     const Admission& admission_;
     Publisher::Term term_;
     std::shared_ptr<Quota> scans_;

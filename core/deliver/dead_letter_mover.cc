@@ -106,6 +106,11 @@ Result<void> DeadLetterMover::move_one(Fiber& fiber, const GroupProgress& group,
         is_first ? DeadLetterWriter::Try::FIRST : DeadLetterWriter::Try::LOOK_FOR_IT);
     if (source.has_ended()) return {};
     if (!fate.ok()) return fate.error();
+    if (*fate == DeadLetterWriter::Fate::VANISHED) {
+        MORTAR_SOMETIMES(true, "gaps: a message has vanished before its dead letter");
+        source.skip_dying(sequence);
+        return {};
+    }
     if (*fate == DeadLetterWriter::Fate::WRITTEN) {
         source.bury(sequence);
         return {};

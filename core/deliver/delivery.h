@@ -139,6 +139,7 @@ class Delivery {
         std::uint64_t dead = 0;
         std::uint64_t parked = 0;
         std::uint64_t expired = 0;
+        std::uint64_t skipped = 0;
     };
     virtual std::vector<PartitionState> group_state(GroupId group_id) const = 0;
     // Of all partitions, since the group began.

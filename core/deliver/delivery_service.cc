@@ -8,16 +8,17 @@
 namespace mortar {
 
 DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
-                                 const Admission& admission, Publisher::Term term,
-                                 DeliveryOptions options)
+                                 MessageReader& messages, const Admission& admission,
+                                 Publisher::Term term, DeliveryOptions options)
     : metadata_(metadata),
       options_(std::move(options)),
       fibers_(env.scheduler),
       store_(env, timers_, metadata, partitions, options_,
              [this](LedgerKey key) { mover_.enqueue(key); }),
-      mover_(env, fibers_, store_, DeadLetterWriter(env, partitions, admission, std::move(term)),
+      mover_(env, fibers_, store_,
+             DeadLetterWriter(env, partitions, messages, admission, std::move(term)),
              options_.delivery_max_attempts),
-      dispatcher_(env, timers_, fibers_, partitions, store_, options_),
+      dispatcher_(env, timers_, fibers_, metadata, partitions, messages, store_, options_),
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
           options_.has_peers, options_.delivery_lease, options_.group_members_max),

@@ -26,6 +26,11 @@ void Dispatcher::Subscriber::wake_pull() {
     if (pull != nullptr) dispatcher.advance(*pull);
 }
 
+bool Dispatcher::Subscriber::is_oversized(PartitionIndex partition, Sequence sequence) const {
+    const auto found = oversized.find(partition);
+    return found != oversized.end() && found->second.sequence == sequence;
+}
+
 void Dispatcher::Subscriber::on_freed(std::uint32_t message_bytes) {
     credit.give_back(message_bytes);
     wake_pull();
@@ -51,15 +56,18 @@ void Dispatcher::Subscriber::on_queued(DeliveryId delivery_id) {
     queued.push_back({outbox().is_finished() ? UINT64_MAX : outbox().end_place(), delivery_id});
 }
 
-Dispatcher::Dispatcher(Env& env, TimerQueue& timers, Group& fibers, PartitionTable& partitions,
-                       const GroupStore& store, const DeliveryOptions& options)
+Dispatcher::Dispatcher(Env& env, TimerQueue& timers, Group& fibers, const MetadataLog& metadata,
+                       PartitionTable& partitions, MessageReader& messages, const GroupStore& store,
+                       const DeliveryOptions& options)
     : env_(env),
       timers_(timers),
       fibers_(fibers),
       partitions_(partitions),
+      messages_(messages),
       store_(store),
       options_(options),
-      watcher_(fibers, partitions) {}
+      watcher_(fibers, partitions),
+      skipper_(env.scheduler, fibers, metadata, partitions, messages, store) {}
 
 const std::shared_ptr<Dispatcher::Subscriber>& Dispatcher::subscriber_of(
     const GroupMember& member) const {
@@ -97,6 +105,9 @@ void Dispatcher::on_revoked(const GroupMember& member, PartitionIndex partition)
 void Dispatcher::on_released(const GroupMember& member, PartitionIndex partition, bool is_clean) {
     watcher_.unwatch({member.topic_id(), partition}, member.member_id());
     subscriber_of(member)->group->partition(partition).release_owner(is_clean);
+    subscriber_of(member)->oversized.erase(partition);
+    // A revoked partition has a next owner.
+    if (member.ended()) skipper_.on_released(*subscriber_of(member)->group, partition);
 }
 
 void Dispatcher::on_disconnecting(const GroupMember& member) {

@@ -20,6 +20,7 @@
 
 #include "core/deliver/commit_watcher.h"
 #include "core/deliver/credit.h"
+#include "core/deliver/gap_skipper.h"
 #include "core/deliver/group_store.h"
 #include "core/deliver/send_memory.h"
 
@@ -39,8 +40,9 @@ inline constexpr unsigned DELIVERY_COUNTER_BITS = 40;
 
 class Dispatcher final : public GroupCoordinator::Listener {
   public:
-    Dispatcher(Env& env, TimerQueue& timers, Group& fibers, PartitionTable& partitions,
-               const GroupStore& store, const DeliveryOptions& options);
+    Dispatcher(Env& env, TimerQueue& timers, Group& fibers, const MetadataLog& metadata,
+               PartitionTable& partitions, MessageReader& messages, const GroupStore& store,
+               const DeliveryOptions& options);
 
     // session is null before a connection's first SUB.
     void handle_pull(const SessionSubscriptions* session, const wire::Pull& pull, Reply reply);
@@ -78,6 +80,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         void on_queued(DeliveryId delivery_id);
         // Candidates, credit, ended or the PULL's end_requested changed.
         void wake_pull();
+        bool is_oversized(PartitionIndex partition, Sequence sequence) const;
         Outbox& outbox() const { return member->session().outbox(); }
 
         Dispatcher& dispatcher;
@@ -96,6 +99,13 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::set<PartitionIndex> unread;  // candidates that the disk did not let read
         Timer reread;
         SendMemory memory;
+        // A message that no frame can carry. Its partition waits there until it is removed or the group is moved.
+        struct Oversized {
+            Sequence sequence;
+            std::string reason;
+        };
+        std::map<PartitionIndex, Oversized> oversized;
+        MonoTime may_report_oversized_at{};
         MonoTime may_report_loss_at{};
     };
 
@@ -129,6 +139,9 @@ class Dispatcher final : public GroupCoordinator::Listener {
     Result<std::shared_ptr<PullRun>> accept_pull(const SessionSubscriptions* session,
                                                  const wire::Pull& pull);
     Result<void> report_lost_partition(Subscriber& consumer);
+    Result<void> report_oversized(Subscriber& consumer);
+    void note_oversized(PullRun& run, PartitionIndex partition, Sequence sequence,
+                        const Error& error);
     void request_end(PullRun& run);
     void end_pulls_before(const SessionSubscriptions& session, const PullRun* run);
     // Looks whether this PULL can go on or end, in a fiber.
@@ -155,9 +168,11 @@ class Dispatcher final : public GroupCoordinator::Listener {
     TimerQueue& timers_;
     Group& fibers_;
     PartitionTable& partitions_;
+    MessageReader& messages_;
     const GroupStore& store_;
     const DeliveryOptions& options_;
     CommitWatcher watcher_;
+    GapSkipper skipper_;
     std::map<GroupId, std::map<MemberId, std::shared_ptr<Subscriber>>> subscribers_;
     // When a PULL of the group ended empty though there were messages; none was sent since.
     std::map<GroupId, MonoTime> starved_since_;

@@ -110,7 +110,7 @@ void GroupPartition::ack(Sequence sequence, Reply reply) {
     const DeliveryBook::Standing standing = book_.standing(sequence);
     if (standing == DeliveryBook::Standing::UNTOUCHED)
         return reply.error(unknown_delivery("the message was never delivered to this group"));
-    if (standing == DeliveryBook::Standing::SETTLED && expiring_count_ == 0)
+    if (standing == DeliveryBook::Standing::SETTLED && expiring_count_ == 0 && skipping_.empty())
         return reply.error(unknown_delivery("already settled"));
     if (is_read_only()) return reply.error(read_only());
     // Its sender may take "already settled" for durable: the event is in the ledger, perhaps not yet committed.
@@ -188,21 +188,51 @@ void GroupPartition::park(Sequence sequence) {
     write(event_of(LedgerEventType::PARKED, sequence), Pending::PARK, Reply());
 }
 
-std::uint64_t GroupPartition::expire_through(Sequence through) {
+std::uint64_t GroupPartition::expire_through(Sequence through, const Features& features) {
     if (has_ended_ || is_read_only()) return 0;
     floor_before_expiry_ = committed_floor();
     std::uint64_t mark = 0;
-    for (const auto& [first, count] : book_.drop_through(through)) {
+    for (const auto& [first, count] : book_.drop_through(through, features.stored_batches)) {
         MORTAR_SOMETIMES(true, "retention: unsettled messages expire");
         failure_times_.erase(failure_times_.lower_bound(first),
                              failure_times_.lower_bound(first.plus(count)));
         LedgerEvent event = event_of(LedgerEventType::EXPIRED, first);
         event.count = count;
+        if (features.stored_batches && count >= LONG_RANGE_MIN)
+            event.type = LedgerEventType::EXPIRED_LONG;
         ++expiring_count_;
         mark = write(event, Pending::EXPIRE, Reply());
     }
     if (mark != 0) tell_ready();
     return mark;
+}
+
+void GroupPartition::skip(Sequence from, Sequence end) {
+    if (has_ended_) return;
+    MORTAR_SOMETIMES(from < book_.next_first(), "gaps: a delivered message has vanished");
+    for (const auto& [first, count] : book_.skip(from, end))
+        write_skip(first, count);
+}
+
+void GroupPartition::skip_dying(Sequence sequence) {
+    book_.skip_dying(sequence);
+    write_skip(sequence, 1);
+    tell_ready();  // the limit of unsettled messages may have held others back
+}
+
+void GroupPartition::write_skip(Sequence first, std::uint64_t count) {
+    failure_times_.erase(failure_times_.lower_bound(first),
+                         failure_times_.lower_bound(first.plus(count)));
+    LedgerEvent event = event_of(LedgerEventType::SKIP, first);
+    event.count = count;
+    skipping_.insert(first);
+    write(event, Pending::SKIP, Reply());
+}
+
+Sequence GroupPartition::committed_floor() const {
+    const Sequence floor = expiring_count_ > 0 ? floor_before_expiry_ : book_.settled().ack_floor();
+    if (skipping_.empty()) return floor;
+    return std::min(floor, Sequence(skipping_.begin()->value - 1));
 }
 
 void GroupPartition::postpone_burial(Sequence sequence, MonoTime until) {
@@ -264,6 +294,7 @@ void GroupPartition::on_committed() {
         if (waiting.what == Pending::BURY) book_.bury_flushed(waiting.sequence);
         if (waiting.what == Pending::PARK) book_.park_flushed(waiting.sequence);
         if (waiting.what == Pending::EXPIRE) --expiring_count_;
+        if (waiting.what == Pending::SKIP) skipping_.erase(waiting.sequence);
         if (waiting.reply.is_pending()) waiting.reply.ok();
     }
     arm_timer();

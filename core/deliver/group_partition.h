@@ -11,8 +11,10 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
+#include "core/base/features.h"
 #include "core/deliver/redelivery.h"
 #include "core/ledger/ledger.h"
 #include "core/wire/outbox.h"
@@ -67,6 +69,7 @@ class GroupPartition final : public Ledger::Writer {
     std::uint64_t life() const { return life_; }
     const DeliveryBook& book() const { return book_; }
 
+    bool has_owner() const { return owner_ != nullptr; }
     void set_owner(PartitionOwner* owner);
     // Clean (LEAVE, REVOKE, a node that stops): nothing fails. The owner hears of what this frees.
     void release_owner(bool is_clean);
@@ -85,18 +88,28 @@ class GroupPartition final : public Ledger::Writer {
     void park(Sequence sequence);
     void postpone_burial(Sequence sequence, MonoTime until);
     // See DeliveryBook::drop_through. Returns the mark of the last event; 0 if nothing expired.
-    std::uint64_t expire_through(Sequence through);
+    std::uint64_t expire_through(Sequence through, const Features& features);
+    // See DeliveryBook::skip and skip_dying.
+    void skip(Sequence from, Sequence end);
+    void skip_dying(Sequence sequence);
     // Everything up to here is settled, and stays so under any later leader.
-    Sequence committed_floor() const {
-        return expiring_count_ > 0 ? floor_before_expiry_ : book_.settled().ack_floor();
-    }
+    Sequence committed_floor() const;
     FailureTimes failure_times(Sequence sequence) const;
     bool has_ended() const { return has_ended_; }
 
     void on_committed() override;
 
   private:
-    enum class Pending : std::uint8_t { SETTLE, FAIL, ALREADY_SETTLED, INTEND, BURY, PARK, EXPIRE };
+    enum class Pending : std::uint8_t {
+        SETTLE,
+        FAIL,
+        ALREADY_SETTLED,
+        INTEND,
+        BURY,
+        PARK,
+        EXPIRE,
+        SKIP
+    };
     struct Waiting {
         std::uint64_t mark = 0;
         Pending what = Pending::SETTLE;
@@ -107,6 +120,7 @@ class GroupPartition final : public Ledger::Writer {
 
     LedgerEvent event_of(LedgerEventType type, Sequence sequence) const;
     std::uint64_t write(const LedgerEvent& event, Pending what, Reply reply);
+    void write_skip(Sequence first, std::uint64_t count);
     void tell_dying();
     void on_timer();
     void wait_for_commit(std::uint64_t mark, Pending what, Sequence sequence, Reply reply);
@@ -137,6 +151,7 @@ class GroupPartition final : public Ledger::Writer {
     Timer overdue_timer_;
     std::size_t expiring_count_ = 0;  // EXPIRED events that are not committed
     Sequence floor_before_expiry_;
+    std::set<Sequence> skipping_;  // where each uncommitted SKIP begins
     PartitionOwner* owner_ = nullptr;
     std::uint64_t life_ = 1;
     bool has_ended_ = false;

@@ -308,6 +308,7 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         state.dead = book.counts().dead;
         state.parked = book.counts().parked;
         state.expired = book.counts().expired;
+        state.skipped = book.counts().skipped;
         states.push_back(state);
     }
     return states;

@@ -13,6 +13,8 @@ namespace mortar {
 namespace {
 
 constexpr Duration LOSS_REPORT_INTERVAL = seconds(60);
+// After so many gaps in a row, a PULL looks at its other partitions and its deadline.
+constexpr std::uint32_t GAPS_IN_A_ROW_MAX = 64;
 
 std::uint32_t message_bytes(const Record& record) {
     return static_cast<std::uint32_t>(record.key.size() + record.value.size());
@@ -37,6 +39,15 @@ std::optional<Range> next_range(const DeliveryBook& book, Sequence commit_seq,
     if (!book.may_touch_more() || book.next_first() > commit_seq) return std::nullopt;
     const Sequence from = book.next_first();
     return Range{from, std::min(commit_seq, from.plus(count_max - 1))};
+}
+
+// The range limits the number of messages, but a gap takes no credit and may go on through `end`.
+Result<Messages> read_range(Fiber& fiber, MessageReader& reader, PartitionKey key, Range range,
+                            Sequence end, std::uint64_t bytes_max) {
+    Messages found = MORTAR_TRY(reader.read(fiber, key, range.from, range.through, bytes_max));
+    if (found.is_gap() && found.next > range.through && found.next <= end)
+        return reader.read(fiber, key, range.from, end, bytes_max);
+    return found;
 }
 
 }  // namespace
@@ -75,6 +86,7 @@ Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
     if (waiting != pulls_.end() && waiting->second.size() >= WAITING_PULL_COUNT_MAX)
         return make_error(ErrorCode::MAX_WAITING_PULLS, "64 PULLs wait on this connection already");
     MORTAR_TRY(report_lost_partition(*consumer));
+    MORTAR_TRY(report_oversized(*consumer));
     auto run = std::make_shared<PullRun>(*this, consumer);
     run->max_msgs = pull.max_msgs;
     run->max_bytes = pull.max_bytes;
@@ -96,6 +108,29 @@ Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
         return make_error(ErrorCode::QUORUM_LOST, offline_error(partition->key()).detail);
     }
     return {};
+}
+
+// Retryable for the same reason. After another error the libraries would join again and again.
+Result<void> Dispatcher::report_oversized(Subscriber& consumer) {
+    std::erase_if(consumer.oversized, [&consumer](const auto& each) {
+        return consumer.group->partition(each.first)
+            .book()
+            .settled()
+            .contains(each.second.sequence);
+    });
+    if (consumer.oversized.empty() || env_.clock.now() < consumer.may_report_oversized_at)
+        return {};
+    consumer.may_report_oversized_at = deadline_after(env_.clock, LOSS_REPORT_INTERVAL);
+    return make_error(ErrorCode::QUORUM_LOST, consumer.oversized.begin()->second.reason);
+}
+
+void Dispatcher::note_oversized(PullRun& run, PartitionIndex partition, Sequence sequence,
+                                const Error& error) {
+    env_.log.error("message_undeliverable",
+                   {{"group_id", std::to_string(run.consumer->group->group_id().value)},
+                    {"reason", error.detail}});
+    run.consumer->oversized[partition] = {sequence, error.detail};
+    request_end(run);  // the next PULL reports it
 }
 
 void Dispatcher::request_end(PullRun& run) {
@@ -264,6 +299,7 @@ bool Dispatcher::end_turn(PullRun& run, PartitionIndex partition) {
 Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partition) {
     Subscriber& consumer = *run.consumer;
     GroupPartition& source = consumer.group->partition(partition);
+    std::uint32_t gap_count = 0;
     while (may_send(run)) {
         Partition* stored = partitions_.find({consumer.group->topic_id(), partition});
         const bool is_served = stored != nullptr && !stored->is_quarantined() &&
@@ -275,7 +311,8 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
                                                ? next_range(source.book(), stored->readable_seq(),
                                                             std::max<std::uint64_t>(count_max, 1))
                                                : std::nullopt;
-        if (!range || consumer.memory.is_waiting(partition)) {
+        if (!range || consumer.memory.is_waiting(partition) ||
+            consumer.is_oversized(partition, range->from)) {
             consumer.candidates.erase(partition);  // on_ready brings it back
             return {};
         }
@@ -300,8 +337,9 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         const std::uint64_t life = source.life();
         DeliveryObserver* observer = options_.observer;
         if (observer != nullptr) observer->on_read_started(consumer.member->member_id());
-        Result<RecordBatch> batch = stored->read(fiber, range->from, range->through,
-                                                 std::max<std::uint64_t>(read_bytes, 1));
+        Result<Messages> batch =
+            read_range(fiber, messages_, stored->key(), *range, stored->readable_seq(),
+                       std::max<std::uint64_t>(read_bytes, 1));
         if (observer != nullptr)
             observer->on_read_ended(consumer.member->member_id(), partition,
                                     batch.ok() ? &*batch : nullptr);
@@ -310,6 +348,10 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         if (consumer.member->ended() || source.life() != life ||
             !consumer.member->ownership().is_served(partition))
             continue;
+        if (batch.is(OVERSIZED_MESSAGE)) {
+            note_oversized(run, partition, range->from, batch.error());
+            continue;
+        }
         if (!batch.ok()) {
             env_.log.error("dispatch_read_failed",
                            {{"topic_id", std::to_string(consumer.group->topic_id().value)},
@@ -321,6 +363,14 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             consumer.reread.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
             return {};
         }
+        if (batch->is_gap()) {
+            source.skip(range->from, batch->next);
+            starved_since_.erase(consumer.group->group_id());
+            env_.scheduler.yield(fiber);
+            if (++gap_count == GAPS_IN_A_ROW_MAX) return {};
+            continue;
+        }
+        gap_count = 0;
         if (!consumer.memory.cover(partition, *batch)) continue;
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;

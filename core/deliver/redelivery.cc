@@ -345,23 +345,47 @@ void DeliveryBook::postpone(Sequence sequence, MonoTime until) {
     put(message);
 }
 
-std::vector<std::pair<Sequence, std::uint32_t>> DeliveryBook::drop_through(Sequence through) {
-    std::vector<std::pair<Sequence, std::uint32_t>> dropped;
-    for (Sequence at(1); const std::optional<Run> run = runs_.next(at, through.next());) {
+DeliveryBook::Ranges DeliveryBook::drop_through(Sequence through, bool allows_long) {
+    Ranges dropped = take_idle(Sequence(1), through.next(), allows_long ? UINT64_MAX : UINT32_MAX);
+    for (const auto& [first, count] : dropped) {
+        if (allows_long) {
+            outcomes_.expire_long(first, count);
+        } else {
+            outcomes_.expire(first, count);
+        }
+    }
+    return dropped;
+}
+
+DeliveryBook::Ranges DeliveryBook::skip(Sequence from, Sequence end) {
+    Ranges skipped = take_idle(from, end, UINT64_MAX);
+    for (const auto& [first, count] : skipped)
+        outcomes_.skip(first, count);
+    return skipped;
+}
+
+void DeliveryBook::skip_dying(Sequence sequence) {
+    const Run vanished = take(sequence);
+    MORTAR_ASSERT(vanished.state == State::BURYING);
+    forget(vanished);
+    outcomes_.skip(sequence, 1);
+}
+
+DeliveryBook::Ranges DeliveryBook::take_idle(Sequence from, Sequence end, std::uint64_t count_max) {
+    MORTAR_ASSERT(from <= next_first_);
+    Ranges dropped;
+    for (Sequence at = from; const std::optional<Run> run = runs_.next(at, end);) {
         at = run->first.plus(run->count);
         if (run->state != State::READY && run->state != State::WAITING) continue;
         uncount(*run);
         forget(*run);
         dropped.emplace_back(run->first, run->count);
     }
-    while (next_first_ <= through) {
-        const auto count = static_cast<std::uint32_t>(
-            std::min<std::uint64_t>(sequence_distance(next_first_, through) + 1, UINT32_MAX));
+    while (next_first_ < end) {
+        const std::uint64_t count = std::min(sequence_distance(next_first_, end), count_max);
         dropped.emplace_back(next_first_, count);
         next_first_ = next_first_.plus(count);
     }
-    for (const auto& [first, count] : dropped)
-        outcomes_.expire(first, count);
     return dropped;
 }
 
@@ -459,7 +483,7 @@ void DeliveryBook::check() const {
     MORTAR_ASSERT(state_counts == state_counts_);
     const SettledCounts& c = counts();
     MORTAR_ASSERT(sequence_distance(start_after(), next_first_) - 1 ==
-                  c.acknowledged + c.dead + c.parked + c.expired + unsettled_count());
+                  c.acknowledged + c.dead + c.parked + c.expired + c.skipped + unsettled_count());
 }
 
 void DeliveryBook::Ended::add_returned(Sequence first, std::uint32_t count,

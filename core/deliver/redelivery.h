@@ -137,9 +137,15 @@ class DeliveryBook {
     // The letter could not be written: next_dying names it again at `until`. An intent stays.
     void postpone(Sequence sequence, MonoTime until);
 
+    using Ranges = std::vector<std::pair<Sequence, std::uint64_t>>;
     // Settles as expired the messages up to here that are untouched, ready or in backoff; the others end in their own way. The
     // caller appends an EXPIRED event for each range, given as first and count.
-    std::vector<std::pair<Sequence, std::uint32_t>> drop_through(Sequence through);
+    // allows_long: the caller appends EXPIRED_LONG from LONG_RANGE_MIN on. Otherwise each count has 32 bits.
+    Ranges drop_through(Sequence through, bool allows_long);
+    // The same for a gap, with SKIP events. from <= next_first.
+    Ranges skip(Sequence from, Sequence end);
+    // Its letter was to be written, but the message is gone. The caller appends a SKIP event.
+    void skip_dying(Sequence sequence);
     // The lowest sequence at which a dead letter may be whose DEAD event is not committed.
     std::optional<Sequence> lowest_open_letter() const;
     std::vector<Sequence> parked_above(Sequence after, std::size_t count_max) const {
@@ -155,7 +161,7 @@ class DeliveryBook {
     std::vector<Sequence> parked(std::size_t count_max = SIZE_MAX) const {
         return outcomes_.parked_messages(count_max);
     }
-    // next_first - 1 - start_after = acknowledged + dead + parked + expired + unsettled_count(), at any time.
+    // next_first - 1 - start_after = acknowledged + dead + parked + expired + skipped + unsettled_count(), at any time.
     const SettledCounts& counts() const { return outcomes_.counts; }
     Sequence start_after() const { return outcomes_.start_after; }
     std::uint64_t in_flight_count() const { return count_of(State::LEASED); }
@@ -255,6 +261,8 @@ class DeliveryBook {
     Run take(Sequence sequence);
     void put(const Run& run);
     void forget(const Run& run) { runs_.erase(run.first, run.first.plus(run.count)); }
+    // Forgets what is untouched, ready or in backoff in [from, end). The caller settles it.
+    Ranges take_idle(Sequence from, Sequence end, std::uint64_t count_max);
 
     MonoTime lease_end(MonoTime now) const;
     Failed count_failure(Run message, bool with_backoff, MonoTime now, Rng& jitter);

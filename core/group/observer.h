@@ -56,7 +56,7 @@ class DeliveryObserver : public OutboxObserver {
     // Every event but DELIVER and CURSOR.
     virtual void on_appended(const LedgerEvent& event, std::uint64_t mark) = 0;
     virtual void on_committed(std::uint64_t mark) = 0;
-    // A move to the dead-letter topic. It ends with DEAD, PARKED or a postponement.
+    // A move to the dead-letter topic. It ends with DEAD, PARKED, SKIP or a postponement.
     virtual void on_move_started(LedgerKey key, Sequence sequence) = 0;
     virtual void on_move_postponed(LedgerKey key, Sequence sequence) = 0;
 

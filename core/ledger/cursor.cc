@@ -53,6 +53,32 @@ Error damaged(const char* what) {
     return make_error(ErrorCode::DAMAGED, std::string("cursor checkpoint: ") + what);
 }
 
+// Each part is left out unless it is needed, so that the cursors of older formats keep their bytes.
+bool needs_format_4(const Outcomes& outcomes) {
+    return outcomes.counts.skipped > 0 || outcomes.settled.has_long_ranges();
+}
+
+void encode_tail(ByteWriter& writer, const Outcomes& outcomes) {
+    const SettledCounts& counts = outcomes.counts;
+    if (counts.expired > 0 || needs_format_4(outcomes)) write_varint(writer, counts.expired);
+    if (!needs_format_4(outcomes)) return;
+    write_varint(writer, counts.skipped);
+    outcomes.settled.encode_long_ranges(writer);
+}
+
+Result<void> decode_tail(ByteReader& reader, Outcomes& outcomes) {
+    if (reader.remaining() == 0) return {};
+    outcomes.counts.expired = read_varint(reader);
+    bool is_needed = outcomes.counts.expired > 0;
+    if (reader.remaining() > 0) {
+        outcomes.counts.skipped = read_varint(reader);
+        MORTAR_TRY(outcomes.settled.decode_long_ranges(reader));
+        is_needed = needs_format_4(outcomes);
+    }
+    if (!is_needed) return damaged("bytes after its end");
+    return {};
+}
+
 }  // namespace
 
 void SettledSet::FreeBitmap::operator()(void* bitmap) const {
@@ -60,7 +86,9 @@ void SettledSet::FreeBitmap::operator()(void* bitmap) const {
 }
 
 SettledSet::SettledSet(const SettledSet& other)
-    : ack_floor_(other.ack_floor_), count_above_floor_(other.count_above_floor_) {
+    : ack_floor_(other.ack_floor_),
+      count_above_floor_(other.count_above_floor_),
+      long_ranges_(other.long_ranges_) {
     for (const auto& [high, bitmap] : other.bitmaps_)
         bitmaps_.emplace(high, roaring_bitmap_copy(roaring_of(bitmap)));
 }
@@ -72,6 +100,7 @@ SettledSet& SettledSet::operator=(const SettledSet& other) {
 
 bool SettledSet::operator==(const SettledSet& other) const {
     return ack_floor_ == other.ack_floor_ && count_above_floor_ == other.count_above_floor_ &&
+           long_ranges_ == other.long_ranges_ &&
            std::equal(bitmaps_.begin(), bitmaps_.end(), other.bitmaps_.begin(),
                       other.bitmaps_.end(), [](const auto& a, const auto& b) {
                           return a.first == b.first &&
@@ -99,41 +128,91 @@ std::uint64_t SettledSet::add(Sequence first, std::uint64_t count) {
     const Sequence last = first.plus(count - 1);
     if (last <= ack_floor_) return 0;
     first = std::max(first, ack_floor_.next());
-    if (first == ack_floor_.next() && bitmaps_.empty()) {
+    if (first == ack_floor_.next() && count_above_floor_ == 0) {
         ack_floor_ = last;
         return sequence_distance(first, last) + 1;
     }
-    std::uint64_t added = 0;
+    const std::uint64_t count_before = count_above_floor_;
+    for (auto range = long_ranges_.lower_bound(first);
+         range != long_ranges_.end() && range->second <= last; ++range) {
+        add_bits(first, Sequence(range->second.value - 1));
+        first = range->first.next();
+    }
+    add_bits(first, last);
+    const std::uint64_t added = count_above_floor_ - count_before;
+    advance_floor();
+    return added;
+}
+
+std::uint64_t SettledSet::add_long(Sequence first, std::uint64_t count) {
+    if (count < LONG_RANGE_MIN) return add(first, count);
+    Sequence last = first.plus(count - 1);
+    if (last <= ack_floor_) return 0;
+    first = std::max(first, ack_floor_.next());
+    const std::uint64_t count_before = count_above_floor_;
+    remove_bits(first, last);
+    for (auto range = long_ranges_.lower_bound(Sequence(first.value - 1));
+         range != long_ranges_.end() && range->second <= last.next();
+         range = long_ranges_.erase(range)) {
+        const auto [other_last, other_first] = *range;
+        count_above_floor_ -= sequence_distance(other_first, other_last) + 1;
+        first = std::min(first, other_first);
+        last = std::max(last, other_last);
+    }
+    long_ranges_.emplace(last, first);
+    count_above_floor_ += sequence_distance(first, last) + 1;
+    const std::uint64_t added = count_above_floor_ - count_before;
+    advance_floor();
+    return added;
+}
+
+void SettledSet::add_bits(Sequence first, Sequence last) {
     while (first <= last) {
         const Sequence part_last = std::min(last, Sequence(first.value | LOW_HALF_MAX));
         const std::uint64_t part_count = sequence_distance(first, part_last) + 1;
         Bitmap& bitmap = bitmaps_[high_half(first)];
         if (bitmap == nullptr) bitmap.reset(roaring_bitmap_create());
-        added +=
+        count_above_floor_ +=
             part_count - roaring_bitmap_range_cardinality(roaring_of(bitmap), low_half(first),
                                                           std::uint64_t{low_half(part_last)} + 1);
         roaring_bitmap_add_range_closed(roaring_of(bitmap), low_half(first), low_half(part_last));
         first = part_last.next();
     }
-    count_above_floor_ += added;
-    advance_floor();
-    return added;
+}
+
+void SettledSet::remove_bits(Sequence first, Sequence last) {
+    for (auto it = bitmaps_.lower_bound(high_half(first));
+         it != bitmaps_.end() && it->first <= high_half(last);) {
+        roaring_bitmap_t* bitmap = roaring_of(it->second);
+        const std::uint32_t low = it->first == high_half(first) ? low_half(first) : 0;
+        const std::uint32_t high = it->first == high_half(last) ? low_half(last) : UINT32_MAX;
+        const std::uint64_t count =
+            roaring_bitmap_range_cardinality(bitmap, low, std::uint64_t{high} + 1);
+        if (count > 0) roaring_bitmap_remove_range_closed(bitmap, low, high);
+        count_above_floor_ -= count;
+        it = roaring_bitmap_is_empty(bitmap) ? bitmaps_.erase(it) : std::next(it);
+    }
 }
 
 bool SettledSet::contains(Sequence sequence) const {
     if (sequence <= ack_floor_) return true;
+    const auto range = long_ranges_.lower_bound(sequence);
+    if (range != long_ranges_.end() && range->second <= sequence) return true;
     const auto it = bitmaps_.find(high_half(sequence));
     return it != bitmaps_.end() &&
            roaring_bitmap_contains(roaring_of(it->second), low_half(sequence));
 }
 
 Sequence SettledSet::highest() const {
-    if (bitmaps_.empty()) return ack_floor_;
+    const Sequence in_ranges = long_ranges_.empty() ? ack_floor_ : long_ranges_.rbegin()->first;
+    if (bitmaps_.empty()) return in_ranges;
     const auto& [high, bitmap] = *bitmaps_.rbegin();
-    return Sequence(std::uint64_t{high} << 32 | roaring_bitmap_maximum(roaring_of(bitmap)));
+    return std::max(in_ranges, Sequence(std::uint64_t{high} << 32 |
+                                        roaring_bitmap_maximum(roaring_of(bitmap))));
 }
 
 std::vector<Sequence> SettledSet::members_above(Sequence after, std::size_t count_max) const {
+    MORTAR_ASSERT(long_ranges_.empty());
     std::vector<Sequence> members;
     for (Sequence next = after.next(); next <= ack_floor_ && members.size() < count_max;
          next = next.next())
@@ -160,6 +239,17 @@ std::vector<Sequence> SettledSet::members_above(Sequence after, std::size_t coun
 }
 
 void SettledSet::advance_floor() {
+    advance_floor_over_bits();
+    while (!long_ranges_.empty() && long_ranges_.begin()->second == ack_floor_.next()) {
+        const Sequence last = long_ranges_.begin()->first;
+        long_ranges_.erase(long_ranges_.begin());
+        count_above_floor_ -= sequence_distance(ack_floor_, last);
+        ack_floor_ = last;
+        advance_floor_over_bits();
+    }
+}
+
+void SettledSet::advance_floor_over_bits() {
     while (!bitmaps_.empty()) {
         const auto it = bitmaps_.begin();
         const Sequence next = ack_floor_.next();
@@ -222,6 +312,29 @@ Result<SettledSet> SettledSet::decode(ByteReader& reader) {
     return set;
 }
 
+void SettledSet::encode_long_ranges(ByteWriter& writer) const {
+    write_varint(writer, long_ranges_.size());
+    Sequence end = ack_floor_.next();
+    for (const auto& [last, first] : long_ranges_) {
+        write_varint(writer, sequence_distance(end, first));
+        end = last.next();
+        write_varint(writer, sequence_distance(first, end));
+    }
+}
+
+Result<void> SettledSet::decode_long_ranges(ByteReader& reader) {
+    std::uint64_t end = ack_floor_.value + 1;
+    for (std::uint64_t left = read_varint(reader); left > 0 && !reader.failed(); --left) {
+        const std::uint64_t first = end + read_varint(reader);
+        const std::uint64_t count = read_varint(reader);
+        if (first <= end || count < LONG_RANGE_MIN || count > UINT64_MAX - first ||
+            add_long(Sequence(first), count) != count)
+            return damaged("unreadable range");
+        end = first + count;
+    }
+    return {};
+}
+
 std::uint64_t Outcomes::acknowledge(Sequence first, std::uint64_t count) {
     const std::uint64_t new_count = settled.add(first, count);
     counts.acknowledged += new_count;
@@ -276,7 +389,23 @@ void Cursor::expire(Sequence first, std::uint32_t count) {
     outcomes_.expire(first, count);
 }
 
-void Cursor::forget(Sequence first, std::uint32_t count) {
+void Cursor::expire_long(Sequence first, std::uint64_t count) {
+    pass(first, count);
+    outcomes_.expire_long(first, count);
+}
+
+void Cursor::skip(Sequence first, std::uint64_t count) {
+    pass(first, count);
+    outcomes_.skip(first, count);
+}
+
+void Cursor::pass(Sequence first, std::uint64_t count) {
+    touch(first, 0);
+    forget(first, count);
+    next_first_ = std::max(next_first_, first.plus(count));
+}
+
+void Cursor::forget(Sequence first, std::uint64_t count) {
     const Sequence end = first.plus(count);
     unsettled_.erase(first, end);
     intents_.erase(intents_.lower_bound(first), intents_.lower_bound(end));
@@ -363,7 +492,7 @@ void Cursor::encode(ByteVector& into) const {
         write_varint(writer, twin_next_sequence.value);
         end = sequence;
     }
-    if (counts.expired > 0) write_varint(writer, counts.expired);
+    encode_tail(writer, outcomes_);
 }
 
 Result<Cursor> Cursor::decode(ByteReader& reader) {
@@ -375,7 +504,7 @@ Result<Cursor> Cursor::decode(ByteReader& reader) {
     counts.retries = reader.u64();
     outcomes.settled = MORTAR_TRY(SettledSet::decode(reader));
     outcomes.parked = MORTAR_TRY(SettledSet::decode(reader));
-    SettledSet touched = outcomes.settled;  // to be without a hole in the end
+    std::vector<UnsettledRun> runs;
     RunList<UnsettledRun> unsettled;
     Sequence end = outcomes.start_after;
     for (std::uint64_t left = read_varint(reader); left > 0 && !reader.failed(); --left) {
@@ -388,11 +517,10 @@ Result<Cursor> Cursor::decode(ByteReader& reader) {
         run.deliveries = static_cast<std::uint16_t>(read_varint(reader));
         end = run.first.plus(run.count);
         if (run.count == 0 || run.mark > UnsettledMark::DYING) return damaged("unreadable run");
-        if (touched.add(run.first, run.count) != run.count)
-            return damaged("a message is listed twice");
+        if (end < run.first) return damaged("a run passes the highest sequence");
+        runs.push_back(run);
         unsettled.put(run);
     }
-    if (touched.count_above_floor() != 0) return damaged("a message is left out");
 
     std::map<Sequence, Sequence> intents;
     end = outcomes.start_after;
@@ -403,12 +531,15 @@ Result<Cursor> Cursor::decode(ByteReader& reader) {
             return damaged("a letter is written of a message that is not dying");
         intents.emplace_hint(intents.end(), end, Sequence(read_varint(reader)));
     }
-    if (reader.remaining() > 0) {
-        counts.expired = read_varint(reader);
-        if (counts.expired == 0) return damaged("bytes after its end");
-    }
+    MORTAR_TRY(decode_tail(reader, outcomes));
     if (reader.failed()) return damaged("too short");
-    if (counts.acknowledged + counts.dead + counts.parked + counts.expired !=
+    SettledSet touched = outcomes.settled;  // to be without a hole in the end
+    for (const UnsettledRun& run : runs) {
+        if (touched.add(run.first, run.count) != run.count)
+            return damaged("a message is listed twice");
+    }
+    if (touched.count_above_floor() != 0) return damaged("a message is left out");
+    if (counts.acknowledged + counts.dead + counts.parked + counts.expired + counts.skipped !=
             count_above(outcomes.settled, outcomes.start_after) ||
         counts.parked != count_above(outcomes.parked, outcomes.start_after))
         return damaged("counts do not fit the settled messages");

@@ -5,12 +5,12 @@
 //            Encoded: u64 start_after; u64 acknowledged, dead, parked, retries; SettledSet; the parked ones as a SettledSet;
 //            then varints (LEB128): count of runs, each: first - end of the one before (start_after), count, failures * 4 +
 //            mark, deliveries; count of intents, each: sequence - the one before (start_after), twin_next_sequence;
-//            then, only if it is not 0, the count of expired messages.
+//            then, as far as they are needed: the count of expired messages; that of skipped sequences, and the long ranges.
 //            SettledSet: u64 ack_floor, u32 count of bitmaps, each: u32 high half of the sequences, u32 bytes, roaring
 //            bitmap (portable; see portable_bitmap.h) of their low halves.
 // Errors:    decode: DAMAGED. The caller verified a checksum: no bitmap is read from bytes that nobody vouches for.
 // Invariant: each message in (start_after, next_first) is settled or in one run, so
-//            next_first - 1 - start_after = acknowledged + dead + parked + expired + unsettled. The settled ones only grow.
+//            next_first - 1 - start_after = acknowledged + dead + parked + expired + skipped + unsettled. The settled ones only grow.
 // Source:    contract D4, E1, L2, L3, 5 (conservation), core-concepts 6.
 #pragma once
 
@@ -27,6 +27,9 @@
 
 namespace mortar {
 
+// The size of a bitmap's container. A bitmap's cost grows with the length of a range beyond it.
+inline constexpr std::uint64_t LONG_RANGE_MIN = 65'536;
+
 class SettledSet {
   public:
     explicit SettledSet(Sequence ack_floor = {}) : ack_floor_(ack_floor) {}
@@ -40,17 +43,23 @@ class SettledSet {
     bool add(Sequence sequence);
     // How many were not in the set.
     std::uint64_t add(Sequence first, std::uint64_t count);
+    // The same at a cost that does not depend on count. Only storage format 4 can store the result.
+    std::uint64_t add_long(Sequence first, std::uint64_t count);
     bool contains(Sequence sequence) const;
     Sequence ack_floor() const { return ack_floor_; }
     std::uint64_t count_above_floor() const { return count_above_floor_; }
     Sequence highest() const;  // ack_floor when nothing is above it
-    // The lowest members above `after`, ascending.
+    // The lowest members above `after`, ascending. Not for a set with long ranges.
     std::vector<Sequence> members_above(Sequence after, std::size_t count_max = SIZE_MAX) const;
     bool operator==(const SettledSet& other) const;
 
     void encode(ByteVector& into) const;
     // reader's bytes passed their checksum.
     static Result<SettledSet> decode(ByteReader& reader);
+    // Long ranges are stored apart from the rest, at the end of a cursor.
+    bool has_long_ranges() const { return !long_ranges_.empty(); }
+    void encode_long_ranges(ByteWriter& writer) const;
+    Result<void> decode_long_ranges(ByteReader& reader);
 
   private:
     // Untyped, because CRoaring's struct is global in some versions and in a namespace in others.
@@ -58,11 +67,16 @@ class SettledSet {
         void operator()(void* bitmap) const;
     };
     using Bitmap = std::unique_ptr<void, FreeBitmap>;
+    void add_bits(Sequence first, Sequence last);
+    void remove_bits(Sequence first, Sequence last);
     void advance_floor();
+    void advance_floor_over_bits();
 
     Sequence ack_floor_;
     std::uint64_t count_above_floor_ = 0;
     std::map<std::uint32_t, Bitmap> bitmaps_;  // by the high half of the sequence; none is empty
+    // From last to first. They neither touch each other nor overlap the bitmaps.
+    std::map<Sequence, Sequence> long_ranges_;
 };
 
 enum class UnsettledMark : std::uint8_t {
@@ -93,6 +107,7 @@ struct SettledCounts {
     std::uint64_t parked = 0;
     std::uint64_t retries = 0;
     std::uint64_t expired = 0;  // removed by retention before the group settled them
+    std::uint64_t skipped = 0;  // sequences that have no message
     bool operator==(const SettledCounts&) const = default;
 };
 
@@ -104,6 +119,12 @@ struct Outcomes {
     std::uint64_t acknowledge(Sequence first, std::uint64_t count);
     void expire(Sequence first, std::uint64_t count) {
         counts.expired += settled.add(first, count);
+    }
+    void expire_long(Sequence first, std::uint64_t count) {
+        counts.expired += settled.add_long(first, count);
+    }
+    void skip(Sequence first, std::uint64_t count) {
+        counts.skipped += settled.add_long(first, count);
     }
     // False when it was settled before.
     bool bury(Sequence sequence);
@@ -141,6 +162,8 @@ class Cursor {
     void bury(Sequence sequence);  // DEAD
     void park(Sequence sequence);  // PARKED
     void expire(Sequence first, std::uint32_t count);
+    void expire_long(Sequence first, std::uint64_t count);
+    void skip(Sequence first, std::uint64_t count);
 
     const SettledSet& settled() const { return outcomes_.settled; }
     Sequence next_first() const { return next_first_; }  // nothing from here on was ever delivered
@@ -157,7 +180,9 @@ class Cursor {
 
   private:
     void touch(Sequence first, std::uint32_t count);
-    void forget(Sequence first, std::uint32_t count);
+    void forget(Sequence first, std::uint64_t count);
+    // As touch and forget, for a range of any length.
+    void pass(Sequence first, std::uint64_t count);
 
     Outcomes outcomes_;
     Sequence next_first_;

@@ -3,10 +3,23 @@
 #include "core/base/assert.h"
 
 namespace mortar {
+namespace {
+
+// A ledger's new log may begin with events that are far ahead, because the cursor follows them. Filling in what they leave out
+// takes a step for each 2^32 sequences.
+constexpr std::uint64_t LEFT_OUT_COUNT_MAX = std::uint64_t{1} << 40;
+
+std::uint32_t short_count(const LedgerEvent& event) {
+    MORTAR_ASSERT(event.count <= UINT32_MAX);
+    return static_cast<std::uint32_t>(event.count);
+}
+
+}  // namespace
 
 std::string_view ledger_event_name(LedgerEventType type) {
     static constexpr std::string_view NAMES[] = {"deliver", "ack",    "fail",   "intent",
-                                                 "dead",    "parked", "cursor", "expired"};
+                                                 "dead",    "parked", "cursor", "expired",
+                                                 "skip",    "expired"};
     return NAMES[static_cast<std::size_t>(type) - 1];
 }
 
@@ -27,12 +40,16 @@ void encode_ledger_event(ByteVector& into, const LedgerEvent& event) {
     writer.id(event.first);
     switch (event.type) {
         case LedgerEventType::DELIVER:
-            writer.u32(event.count);
+            writer.u32(short_count(event));
             writer.u16(event.number);
             break;
         case LedgerEventType::ACK:
         case LedgerEventType::EXPIRED:
-            writer.u32(event.count);
+            writer.u32(short_count(event));
+            break;
+        case LedgerEventType::SKIP:
+        case LedgerEventType::EXPIRED_LONG:
+            writer.u64(event.count);
             break;
         case LedgerEventType::FAIL:
             writer.u16(event.number);
@@ -74,6 +91,12 @@ Result<LedgerEvent> read_event(ByteReader& reader) {
         case LedgerEventType::ACK:
         case LedgerEventType::EXPIRED:
             event.count = reader.u32();
+            break;
+        case LedgerEventType::SKIP:
+        case LedgerEventType::EXPIRED_LONG:
+            event.count = reader.u64();
+            if (event.count > UINT64_MAX - event.first.value)
+                return make_error(ErrorCode::DAMAGED, "a ledger event passes the highest sequence");
             break;
         case LedgerEventType::FAIL: {
             event.number = reader.u16();
@@ -120,12 +143,15 @@ Result<void> read_ledger_events(ByteSpan value,
 }
 
 Result<void> apply_ledger_event(Cursor& cursor, const LedgerEvent& event) {
+    if (event.type != LedgerEventType::CURSOR && event.first > cursor.next_first() &&
+        sequence_distance(cursor.next_first(), event.first) > LEFT_OUT_COUNT_MAX)
+        return make_error(ErrorCode::DAMAGED, "an event lies far beyond the cursor's end");
     switch (event.type) {
         case LedgerEventType::DELIVER:
-            cursor.deliver(event.first, event.count, event.number);
+            cursor.deliver(event.first, short_count(event), event.number);
             return {};
         case LedgerEventType::ACK:
-            cursor.acknowledge(event.first, event.count);
+            cursor.acknowledge(event.first, short_count(event));
             return {};
         case LedgerEventType::FAIL:
             cursor.fail(event.first, event.number, event.mark);
@@ -140,7 +166,13 @@ Result<void> apply_ledger_event(Cursor& cursor, const LedgerEvent& event) {
             cursor.park(event.first);
             return {};
         case LedgerEventType::EXPIRED:
-            cursor.expire(event.first, event.count);
+            cursor.expire(event.first, short_count(event));
+            return {};
+        case LedgerEventType::EXPIRED_LONG:
+            cursor.expire_long(event.first, event.count);
+            return {};
+        case LedgerEventType::SKIP:
+            cursor.skip(event.first, event.count);
             return {};
         case LedgerEventType::CURSOR: {
             ByteReader reader(event.cursor);

@@ -9,8 +9,11 @@
 //              PARKED   u64 sequence
 //              CURSOR   u32 length, cursor                     all that the events before it add up to
 //              EXPIRED  u64 first, u32 count                   removed by retention; storage format 2
+//              SKIP     u64 first, u64 count                   these sequences have no message; storage format 4
+//              EXPIRED_LONG  u64 first, u64 count              as EXPIRED; storage format 4
 //            Numbers are absolute and only grow.
-// Errors:    read_ledger_events: UNSUPPORTED_FORMAT (a newer version or type), DAMAGED. apply: DAMAGED (a cursor).
+// Errors:    read_ledger_events: UNSUPPORTED_FORMAT (a newer version or type), DAMAGED. apply: DAMAGED (a cursor, or an event far
+//            beyond the cursor's end).
 // Source:    contract 7 (delivery ledger, cursor), design 5, core-concepts 6.
 #pragma once
 
@@ -31,6 +34,8 @@ enum class LedgerEventType : std::uint8_t {
     PARKED = 6,
     CURSOR = 7,
     EXPIRED = 8,
+    SKIP = 9,
+    EXPIRED_LONG = 10,
 };
 std::string_view ledger_event_name(LedgerEventType type);
 
@@ -44,7 +49,7 @@ struct LedgerEvent {
     LedgerEventType type = LedgerEventType::ACK;
     LedgerKey key;
     Sequence first;
-    std::uint32_t count = 1;   // DELIVER, ACK, EXPIRED: so many messages in a row
+    std::uint64_t count = 1;   // so many sequences in a row, for the types that have a count
     std::uint16_t number = 0;  // DELIVER: deliveries, FAIL: failures
     UnsettledMark mark = UnsettledMark::NONE;
     Sequence twin_next_sequence;

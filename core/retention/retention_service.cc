@@ -286,7 +286,8 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
         const auto count = static_cast<std::uint16_t>(plan.goal.through.size());
         for (std::uint16_t i = 0; i < count; ++i) {
             mark = std::max(
-                mark, progress->partition(PartitionIndex(i)).expire_through(plan.goal.through[i]));
+                mark, progress->partition(PartitionIndex(i))
+                          .expire_through(plan.goal.through[i], metadata_.catalog().features()));
         }
     }
     return mark;

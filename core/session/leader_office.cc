@@ -90,9 +90,9 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     backups_ = std::make_unique<BackupSource>(
         env_, metadata_, partitions_, publisher_->backlog_pace(),
         BackupSource::Options{leader_epoch, delivery.has_peers, delivery.check_lease});
-    delivery_ =
-        std::make_unique<DeliveryService>(env_, metadata_, partitions_, publisher_->admission(),
-                                          std::move(term), std::move(delivery));
+    delivery_ = std::make_unique<DeliveryService>(env_, metadata_, partitions_, *messages_,
+                                                  publisher_->admission(), std::move(term),
+                                                  std::move(delivery));
     retention_ = std::make_unique<RetentionService>(
         env_, metadata_, partitions_, delivery_->store(), *backups_, options_.retention_interval);
 }

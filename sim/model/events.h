@@ -179,7 +179,16 @@ struct Notice {
 enum class Next : std::uint8_t { REDELIVER = 0, BACK_OFF = 1, DIE = 2 };
 
 struct LedgerEntry {
-    enum class Type : std::uint8_t { DELIVER = 1, ACK, FAIL, INTENT, DEAD, PARKED, EXPIRED = 8 };
+    enum class Type : std::uint8_t {
+        DELIVER = 1,
+        ACK,
+        FAIL,
+        INTENT,
+        DEAD,
+        PARKED,
+        EXPIRED = 8,
+        SKIP
+    };
     Type type = Type::DELIVER;
     std::uint64_t group = 0;
     std::uint64_t partition = 0;

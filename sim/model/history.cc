@@ -35,6 +35,8 @@ void Progress::apply(const LedgerEntry& entry) {
         case EXPIRED:
             ++expired;
             break;
+        case SKIP:  // PartitionModel reports it instead of recording it
+            break;
     }
     unsettled.erase(entry.sequence);
 }

@@ -306,6 +306,10 @@ void PartitionModel::on_expired(const LedgerEntry& entry) {
 
 bool PartitionModel::on_appended(const LedgerEntry& entry) {
     using enum LedgerEntry::Type;
+    // The workloads that the model follows leave no gaps.
+    if (!context_.expect(entry.type != SKIP, "D10: only a sequence without a message is skipped",
+                         place(entry.sequence), "it has one"))
+        return false;
     if (entry.type == EXPIRED) {
         on_expired(entry);
         return false;

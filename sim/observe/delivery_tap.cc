@@ -148,8 +148,8 @@ void DeliveryTap::on_deliveries_ended(LedgerKey key, const std::vector<Sequence>
 
 void DeliveryTap::on_appended(const LedgerEvent& event, std::uint64_t mark) {
     model::LedgerEntry entry = to_model(event);
-    const std::uint32_t count = event.type == LedgerEventType::EXPIRED ? event.count : 1;
-    for (std::uint32_t i = 0; i < count && term() != nullptr; ++i, ++entry.sequence)
+    const std::uint64_t count = entry.type == model::LedgerEntry::Type::EXPIRED ? event.count : 1;
+    for (std::uint64_t i = 0; i < count && term() != nullptr; ++i, ++entry.sequence)
         term_->on_appended(entry, mark);
 }
 

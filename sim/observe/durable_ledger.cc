@@ -12,11 +12,12 @@ namespace {
 
 constexpr const char* LEDGER_DIRECTORY = "topics/65535";
 
-// Skips DELIVER and CURSOR.
+// Skips DELIVER and CURSOR. A SKIP is one entry, at its first sequence.
 template <class OnEntry>
 void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
     using enum model::LedgerEntry::Type;
     constexpr std::uint8_t CURSOR = 7;
+    constexpr std::uint8_t EXPIRED_LONG = 10;
     ByteReader reader(value);
     (void)reader.u8();  // version
     while (!reader.failed() && !reader.finished()) {
@@ -30,13 +31,17 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
         }
         entry.type = static_cast<model::LedgerEntry::Type>(type);
         entry.sequence = reader.u64();
-        const std::uint64_t count =
+        std::uint64_t count =
             entry.type == DELIVER || entry.type == ACK || entry.type == EXPIRED ? reader.u32() : 1;
         if (entry.type == DELIVER) {
             (void)reader.u16();
             continue;
         }
-        if (entry.type == INTENT) (void)reader.u64();
+        if (type == EXPIRED_LONG) {
+            entry.type = EXPIRED;
+            count = reader.u64();
+        }
+        if (entry.type == INTENT || entry.type == SKIP) (void)reader.u64();
         if (entry.type == FAIL) {
             entry.failures = reader.u16();
             entry.next = static_cast<model::Next>(reader.u8());

@@ -131,7 +131,9 @@ model::Record to_model(const Record& record) {
 }
 
 model::LedgerEntry to_model(const LedgerEvent& event) {
-    return {static_cast<model::LedgerEntry::Type>(event.type),
+    const LedgerEventType type =
+        event.type == LedgerEventType::EXPIRED_LONG ? LedgerEventType::EXPIRED : event.type;
+    return {static_cast<model::LedgerEntry::Type>(type),
             event.key.group_id.value,
             event.key.partition.value,
             event.first.value,

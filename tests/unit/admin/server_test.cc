@@ -57,7 +57,7 @@ TEST(Stats, answers_each_filter) {
         answer_admin(state, "GET", "/stats?group=%67").body,
         R"({"groups":[{"group":"g","group_id":1,"topic":"t1","lag":4,"state":"stable","membership_epoch":0,)"
         R"("assignment_epoch":0,"members":[17],"acknowledged":0,"dropped":0,"dead_letters":0,)"
-        R"("parked":0,"retries":0,"stalled":false,"in_flight":2,"waiting_retry":0,"not_yet_settled":0,"expired":0,"partition_list":[{"partition":0,"owner":17,)"
+        R"("parked":0,"retries":0,"stalled":false,"in_flight":2,"waiting_retry":0,"not_yet_settled":0,"expired":0,"skipped":0,"partition_list":[{"partition":0,"owner":17,)"
         R"("ownership_epoch":1,"ack_floor":5,"lag":4,"in_flight":2,"parked":1}],)"
         R"("parked_list":[{"partition":0,"sequence":3,"reason":"path_overflow"}]}]})");
     EXPECT_EQ(

@@ -122,7 +122,8 @@ struct LetterWorld : FakeWorld {
     std::optional<ErrorCode> append_error;  // what the term says of every log
     std::vector<PartitionKey> overdue;      // what the term was told
     std::uint64_t producer_seq = 0;
-    DeadLetterWriter writer{env, table, admission, term()};
+    MessageReader messages{env, table};
+    DeadLetterWriter writer{env, table, messages, admission, term()};
 };
 
 bool is_fate(const LetterWorld::Answer& answer, Fate fate) {
@@ -393,7 +394,8 @@ class CrashWorld {
         admission_.emplace(env_, metadata_, *table_, false);
         Publisher::Term term;
         term.leader_epoch = LeaderEpoch(life_);
-        writer_.emplace(env_, *table_, *admission_, std::move(term));
+        writer_.emplace(env_, *table_, messages_.emplace(env_, *table_), *admission_,
+                        std::move(term));
     }
     void stop() {
         if (node_.alive()) node_.kill();
@@ -401,6 +403,7 @@ class CrashWorld {
     }
     void drop() {
         writer_.reset();
+        messages_.reset();
         admission_.reset();
         table_.reset();
     }
@@ -423,6 +426,7 @@ class CrashWorld {
     std::uint64_t life_ = 0;
     std::unique_ptr<PartitionTable> table_;
     std::optional<Admission> admission_;
+    std::optional<MessageReader> messages_;
     std::optional<DeadLetterWriter> writer_;
     Sequence from_;
 };

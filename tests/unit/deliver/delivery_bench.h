@@ -275,8 +275,9 @@ class DeliveryBench : public LoneStore {
             if (!refuses_append || !refuses_append(log.key())) return {};
             return make_error(ErrorCode::QUORUM_LOST, "no majority");
         };
-        delivery_ = std::make_unique<DeliveryService>(env(), metadata(), table(), *admission_,
-                                                      std::move(term), options);
+        messages_ = std::make_unique<MessageReader>(env(), table());
+        delivery_ = std::make_unique<DeliveryService>(env(), metadata(), table(), *messages_,
+                                                      *admission_, std::move(term), options);
         keeper().set_delivery(delivery_.get());
         // A damaged ledger is not read, however long one waits.
         for (int i = 0; i < 100 && !delivery_->is_loaded(); ++i)
@@ -285,11 +286,13 @@ class DeliveryBench : public LoneStore {
     void end_term() {
         delivery_ = nullptr;
         admission_ = nullptr;
+        messages_ = nullptr;
         links_.clear();
         owned_.clear();
     }
 
     std::unique_ptr<Admission> admission_;
+    std::unique_ptr<MessageReader> messages_;
     std::unique_ptr<Delivery> delivery_;
     std::vector<std::unique_ptr<Link>> owned_;
     std::vector<Link*> links_;

@@ -105,7 +105,7 @@ TEST(LedgerEvent, has_these_bytes) {
 }
 
 LedgerEvent random_event(Rng& rng, const std::string& state) {
-    LedgerEvent event = event_of(static_cast<LedgerEventType>(1 + rng.below(8)), rng.next());
+    LedgerEvent event = event_of(static_cast<LedgerEventType>(1 + rng.below(10)), rng.next());
     event.key = {GroupId(static_cast<std::uint16_t>(rng.next())),
                  PartitionIndex(static_cast<std::uint16_t>(rng.next()))};
     const auto number = static_cast<std::uint16_t>(rng.next());
@@ -117,6 +117,10 @@ LedgerEvent random_event(Rng& rng, const std::string& state) {
         case LedgerEventType::ACK:
         case LedgerEventType::EXPIRED:
             event.count = static_cast<std::uint32_t>(rng.next());
+            break;
+        case LedgerEventType::SKIP:
+        case LedgerEventType::EXPIRED_LONG:
+            event.count = rng.next() & ~event.first.value;
             break;
         case LedgerEventType::FAIL:
             event.number = number;
@@ -166,7 +170,7 @@ TEST(LedgerEvent, of_a_newer_version_or_type_is_refused_not_skipped) {
     const auto refused = decode(newer);
     ASSERT_TRUE(refused.is(ErrorCode::UNSUPPORTED_FORMAT));
     EXPECT_NE(refused.error().detail.find("version 2"), std::string::npos);
-    for (const std::uint8_t type : {std::uint8_t{0}, std::uint8_t{9}, std::uint8_t{255}}) {
+    for (const std::uint8_t type : {std::uint8_t{0}, std::uint8_t{11}, std::uint8_t{255}}) {
         ByteVector unknown = sound;
         unknown[1] = std::byte{type};
         EXPECT_TRUE(decode(unknown).is(ErrorCode::UNSUPPORTED_FORMAT)) << unsigned{type};

@@ -49,6 +49,7 @@ void print_cursor(ByteSpan bytes) {
               << " acknowledged=" << cursor->counts().acknowledged
               << " dead=" << cursor->counts().dead << " parked=" << cursor->counts().parked;
     if (cursor->counts().expired > 0) std::cout << " expired=" << cursor->counts().expired;
+    if (cursor->counts().skipped > 0) std::cout << " skipped=" << cursor->counts().skipped;
 }
 
 // False when they are damaged.

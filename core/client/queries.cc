@@ -71,6 +71,20 @@ Result<Message> to_message(TopicId topic_id, const wire::StoredMessage& stored) 
     return message;
 }
 
+// Both are in the order of the request.
+Result<void> pass_gaps(std::vector<wire::Location>& cursors,
+                       const std::vector<wire::Position>& gap_ends) {
+    auto at = cursors.begin();
+    for (const wire::Position& end : gap_ends) {
+        while (at != cursors.end() && at->position.partition != end.partition)
+            ++at;
+        if (at == cursors.end() || at->position.sequence > end.sequence)
+            return make_error(ErrorCode::MALFORMED_PAYLOAD, "READ result: a gap is out of order");
+        at->position = end;
+    }
+    return {};
+}
+
 }  // namespace
 
 Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& context,
@@ -157,20 +171,23 @@ Result<std::vector<Message>> Reader::read(Fiber& fiber, const QueryContext& cont
                              static_cast<std::uint16_t>(wait_ms),
                              positions_of(cursors_),
                              std::nullopt,
-                             wants_kafka_fields_};
+                             wants_kafka_fields_,
+                             true};
     const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::READ, request, &topic_));
+    const wire::ReadResult found = MORTAR_TRY(wire::decode_read_result_with_gaps(result));
     std::vector<wire::Location> cursors = cursors_;
     auto cursor = cursors.begin();
-    for (const wire::StoredMessage& stored : MORTAR_TRY(wire::decode_read_result(result))) {
+    for (const wire::StoredMessage& stored : found.messages) {
         while (cursor != cursors.end() && cursor->position.partition != stored.partition)
             ++cursor;
-        if (cursor == cursors.end() || cursor->position.sequence != stored.sequence)
+        if (cursor == cursors.end() || cursor->position.sequence > stored.sequence)
             return make_error(ErrorCode::MALFORMED_PAYLOAD,
                               "READ result: a message is out of order");
         cursor->position.sequence = stored.sequence.next();
         if (stored.sequence <= cursor->last_seq)
             messages.push_back(MORTAR_TRY(to_message(topic_.topic_id, stored)));
     }
+    MORTAR_TRY(pass_gaps(cursors, found.gap_ends));
     // So that a busy partition cannot starve those after it.
     std::rotate(cursors.begin(), std::next(cursor), cursors.end());
     cursors_ = std::move(cursors);

@@ -57,7 +57,7 @@ class Reader {
 
     void ask_for_kafka_fields() { wants_kafka_fields_ = true; }
     bool is_at_end() const { return cursors_.empty(); }
-    // Empty at the end, or if nothing came within `wait` or a second. OUT_OF_RANGE if retention has overtaken it.
+    // Empty at the end, after a gap, or if nothing came within `wait` or a second. OUT_OF_RANGE if retention has overtaken it.
     // count_max: 0 for the broker's limit. The fields of a Message that are about its delivery stay unset.
     Result<std::vector<Message>> read(Fiber& fiber, const QueryContext& context, Duration wait,
                                       std::uint16_t count_max = 0);

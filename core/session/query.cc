@@ -65,8 +65,9 @@ Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoT
         const ReadRequest request = to_read_request(*read, arrived_at);
         if (!read->peek_bytes) retention_.on_reader(request.topic_id, request.positions);
         ReadResultSink result(*read);
-        const Result<void> done = reader_.read(fiber, request, result);
-        if (!done.ok()) return refuse_query(reply, done.error());
+        const Result<std::vector<ReadPosition>> next = reader_.read(fiber, request, result);
+        if (!next.ok()) return refuse_query(reply, next.error());
+        result.finish(request, *next);
         reply.ok(result.bytes());
         return {};
     }

@@ -60,6 +60,7 @@ ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at) {
     request.bytes_max =
         read.max_bytes == 0 ? wire::READ_BYTES_MAX : std::min(read.max_bytes, wire::READ_BYTES_MAX);
     request.wait_until = arrived_at + milliseconds(std::min(read.wait_ms, wire::READ_WAIT_MS_MAX));
+    request.passes_gaps = read.passes_gaps;
     return request;
 }
 
@@ -70,6 +71,23 @@ std::size_t ReadResultSink::size_with(const ReadMessage& message) const {
 
 void ReadResultSink::add(const ReadMessage& message) {
     writer_.add(to_stored_message(message, wanted_kafka_fields(message)), peek_bytes_);
+    if (last_added_.empty() || last_added_.back().partition != message.position.partition)
+        last_added_.emplace_back();
+    last_added_.back() = message.position;
+}
+
+void ReadResultSink::finish(const ReadRequest& request, const std::vector<ReadPosition>& next) {
+    if (!request.passes_gaps) return;
+    MORTAR_ASSERT(next.size() == request.positions.size());
+    std::vector<wire::Position> gap_ends;
+    auto added = last_added_.begin();
+    for (std::size_t i = 0; i < next.size(); ++i) {
+        Sequence implied = request.positions[i].sequence;
+        if (added != last_added_.end() && added->partition == next[i].partition)
+            implied = (added++)->sequence.next();
+        if (next[i].sequence != implied) gap_ends.push_back({next[i].partition, next[i].sequence});
+    }
+    writer_.add_gap_ends(std::move(gap_ends));
 }
 
 ByteVector ReadResultSink::wanted_kafka_fields(const ReadMessage& message) const {

@@ -21,6 +21,8 @@ class ReadResultSink final : public MessageSink {
     std::size_t count() const override { return writer_.count(); }
     std::size_t size_with(const ReadMessage& message) const override;
     void add(const ReadMessage& message) override;
+    // next: what TopicReader::read has returned for the request.
+    void finish(const ReadRequest& request, const std::vector<ReadPosition>& next);
     ByteSpan bytes() const { return writer_.bytes(); }
 
   private:
@@ -29,6 +31,7 @@ class ReadResultSink final : public MessageSink {
     std::optional<std::uint32_t> peek_bytes_;
     bool wants_kafka_fields_;
     wire::ReadResultWriter writer_;
+    std::vector<ReadPosition> last_added_;  // of each partition that has a message, in order
 };
 
 }  // namespace mortar

@@ -1,5 +1,6 @@
 #include "core/wire/queries.h"
 
+#include <algorithm>
 #include <bitset>
 
 #include "core/wire/codec.h"
@@ -61,6 +62,22 @@ std::vector<Position> take_positions(FieldReader& in) {
     return positions;
 }
 
+std::vector<StoredMessage> take_messages(FieldReader& in) {
+    return take_list(in, "messages_len", UINT16_MAX, [&] {
+        StoredMessage message{in.id<PartitionIndex>("partition"),
+                              in.id<Sequence>("sequence"),
+                              in.id<ProducerId>("producer_id"),
+                              in.id<ProducerSeq>("producer_seq"),
+                              in.u16("flags"),
+                              in.bytes("key", in.u16("key_len")),
+                              in.bytes("value", in.u32("value_len")),
+                              read_properties(in)};
+        if ((message.flags & STORED_FLAG_KAFKA) != 0)
+            message.kafka_fields = in.bytes("kafka", in.u32("kafka_len"));
+        return message;
+    });
+}
+
 // Empty if the result ends before them, or has another tail. Their names ascend.
 TopicSettings settings_after_hold(FieldReader in) {
     (void)in.u8("hold");
@@ -91,6 +108,7 @@ void put_request(ByteVector& out, Op op, const Write& write) {
 // The flag that every query may have. What it adds follows the flags.
 constexpr std::uint16_t QUERY_FLAG = 1 << 0;
 constexpr std::uint16_t READ_FLAG_KAFKA = 1 << 2;
+constexpr std::uint16_t READ_FLAG_GAPS = 1 << 3;
 
 void put_flag(ByteWriter& to, bool is_set) {
     to.u16(is_set ? QUERY_FLAG : 0);
@@ -272,7 +290,8 @@ void encode(ByteVector& out, const Read& read) {
         to.u16(read.wait_ms);
         put_list(to, read.positions, [&](const Position& each) { put_position(to, each); });
         to.u16((read.peek_bytes ? QUERY_FLAG : 0) |
-               (read.wants_kafka_fields ? READ_FLAG_KAFKA : 0));
+               (read.wants_kafka_fields ? READ_FLAG_KAFKA : 0) |
+               (read.passes_gaps ? READ_FLAG_GAPS : 0));
         if (read.peek_bytes) to.u32(*read.peek_bytes);
     });
 }
@@ -284,7 +303,8 @@ Result<Read> decode_read(ByteSpan payload, TopicIds ids) {
     const std::uint16_t flags = in.u16("flags");
     if ((flags & QUERY_FLAG) != 0) read.peek_bytes = in.u32("peek_bytes");
     read.wants_kafka_fields = (flags & READ_FLAG_KAFKA) != 0;
-    return in.finish_flagged(read, flags, QUERY_FLAG | READ_FLAG_KAFKA);
+    read.passes_gaps = (flags & READ_FLAG_GAPS) != 0;
+    return in.finish_flagged(read, flags, QUERY_FLAG | READ_FLAG_KAFKA | READ_FLAG_GAPS);
 }
 
 std::size_t ReadResultWriter::size_of(const StoredMessage& message) {
@@ -315,21 +335,25 @@ void ReadResultWriter::add(const StoredMessage& message, std::optional<std::uint
     whole_bytes_ += size_of(message);
 }
 
+void ReadResultWriter::add_gap_ends(std::vector<Position> positions) {
+    constexpr std::size_t POSITION_BYTES = sizeof(PartitionIndex) + sizeof(Sequence);
+    const std::size_t used = bytes_.size() + sizeof(std::uint16_t);
+    if (used > MAX_OK_RESULT_LEN) return;
+    positions.resize(std::min(positions.size(), (MAX_OK_RESULT_LEN - used) / POSITION_BYTES));
+    ByteWriter to(bytes_);
+    put_list(to, positions, [&](const Position& each) { put_position(to, each); });
+}
+
 Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result) {
     FieldReader in("READ result", result);
-    return in.finish_with_tail(take_list(in, "messages_len", UINT16_MAX, [&] {
-        StoredMessage message{in.id<PartitionIndex>("partition"),
-                              in.id<Sequence>("sequence"),
-                              in.id<ProducerId>("producer_id"),
-                              in.id<ProducerSeq>("producer_seq"),
-                              in.u16("flags"),
-                              in.bytes("key", in.u16("key_len")),
-                              in.bytes("value", in.u32("value_len")),
-                              read_properties(in)};
-        if ((message.flags & STORED_FLAG_KAFKA) != 0)
-            message.kafka_fields = in.bytes("kafka", in.u32("kafka_len"));
-        return message;
-    }));
+    return in.finish_with_tail(take_messages(in));
+}
+
+Result<ReadResult> decode_read_result_with_gaps(ByteSpan result) {
+    FieldReader in("READ result", result);
+    ReadResult read{take_messages(in), {}};
+    if (in.remaining() > 0) read.gap_ends = take_positions(in);
+    return in.finish_with_tail(read);
 }
 
 void encode(ByteVector& out, const Seek& seek) {

@@ -102,6 +102,7 @@ struct Read {
     // A peek holds nothing against retention, and returns at most this much of each value.
     std::optional<std::uint32_t> peek_bytes = {};
     bool wants_kafka_fields = false;
+    bool passes_gaps = false;  // the result then ends with ReadResult::gap_ends
 };
 inline constexpr std::uint16_t STORED_FLAG_KAFKA = 1 << 8;
 struct StoredMessage {
@@ -120,12 +121,20 @@ static_assert(sizeof(std::uint16_t) + STORED_MESSAGE_FIXED_BYTES + MAX_KEY_LEN +
                   sizeof(std::uint32_t) <=
               MAX_OK_RESULT_LEN);
 
+struct ReadResult {
+    std::vector<StoredMessage> messages;
+    // The next position of each partition in which the read ended with a gap. Older brokers send none.
+    std::vector<Position> gap_ends;
+};
+
 // Builds the result of a READ.
 class ReadResultWriter {
   public:
     static std::size_t size_of(const StoredMessage& message);
     // In a peek, the message is followed by the size of its whole value.
     void add(const StoredMessage& message, std::optional<std::uint32_t> peek_bytes = {});
+    // After the messages. It leaves out those that do not fit in the frame; the next READ finds their gaps again.
+    void add_gap_ends(std::vector<Position> positions);
     // What the result would take with whole values.
     std::size_t whole_bytes() const { return whole_bytes_; }
     std::size_t count() const { return count_; }
@@ -188,6 +197,8 @@ Result<TopicDescription> decode_topic_description(ByteSpan result);
 Result<GroupDescription> decode_group_description(ByteSpan result);
 Result<std::vector<Location>> decode_locate_result(ByteSpan result);
 Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result);
+// For a READ with passes_gaps.
+Result<ReadResult> decode_read_result_with_gaps(ByteSpan result);
 Result<SeekResult> decode_seek_result(ByteSpan result);
 
 }  // namespace mortar::wire

@@ -3,7 +3,7 @@ import { FrameWriter, decodeText, idBytes } from "../js/src/bytes.js";
 import { MortarError } from "../js/src/errors.js";
 import { Link } from "../js/src/link.js";
 import { Op, encodeName, readContent } from "../js/src/protocol.js";
-import { Queries, readRetention, readRows } from "../js/src/queries.js";
+import { Queries, READ_FLAG_GAPS, readGapEnds, readRetention, readRows } from "../js/src/queries.js";
 import { now } from "../js/src/time.js";
 import { readKafkaFields } from "./kafka_record.js";
 
@@ -55,6 +55,14 @@ export const nullOn = (...names) => (error) => {
   throw error;
 };
 
+/** @param {Fields} result */
+function readPeeked(result) {
+  const [partition, sequence, flags] = [result.u16(), result.u64(), result.skip(16).u16()];
+  const content = readContent(result, true);
+  const kafka = flags & MSG_FLAG_KAFKA ? readKafkaFields(result, content.key) : null;
+  return { partition, sequence, isReplayed: (flags & MSG_FLAG_REPLAYED) !== 0, ...content, kafka, valueBytes: result.u32() };
+}
+
 export class Cluster {
   #token;
   link;
@@ -95,21 +103,20 @@ export class Cluster {
   }
 
   /**
-   * Reads up to `count` messages without holding them against retention.
+   * Reads up to `count` messages without holding them against retention. It returns none only if the partition has no more.
    * @param {number} topicId
    * @param {Position} from
    * @param {number} count
    * @param {number} valueBytesMax
    */
-  peek(topicId, from, count, valueBytesMax) {
-    const writer = withPositions(new FrameWriter(Op.READ, 26 + idBytes(topicId)).id(topicId).u16(count).u32(0).u16(0), [from])
-      .u16(QUERY_FLAG | READ_FLAG_KAFKA).u32(valueBytesMax);
-    return this.#ask(writer, (result) => readRows(result, () => {
-      const [partition, sequence, flags] = [result.u16(), result.u64(), result.skip(16).u16()];
-      const content = readContent(result, true);
-      const kafka = flags & MSG_FLAG_KAFKA ? readKafkaFields(result, content.key) : null;
-      return { partition, sequence, isReplayed: (flags & MSG_FLAG_REPLAYED) !== 0, ...content, kafka, valueBytes: result.u32() };
-    }));
+  async peek(topicId, from, count, valueBytesMax) {
+    for (let position = from; ;) {
+      const writer = withPositions(new FrameWriter(Op.READ, 26 + idBytes(topicId)).id(topicId).u16(count).u32(0).u16(0), [position])
+        .u16(QUERY_FLAG | READ_FLAG_KAFKA | READ_FLAG_GAPS).u32(valueBytesMax);
+      const { messages, gapEnds } = await this.#ask(writer, (result) => ({ messages: readRows(result, () => readPeeked(result)), gapEnds: readGapEnds(result) }));
+      if (messages.length > 0 || gapEnds.length === 0 || gapEnds[0].sequence <= position.sequence) return messages;
+      [position] = gapEnds;
+    }
   }
 
   // Asks the group of `dlq replay`, which has the name of its topic. Until it exists, nothing is settled.

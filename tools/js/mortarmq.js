@@ -2745,19 +2745,23 @@ function startPoint({ start, sequence, time, last, partition }, isRequired) {
 const Subject = { TOPIC: 0, GROUP: 1 };
 const Action = { ALTER: 1, PURGE: 2 };
 const READ_WAIT_MS = 1000;
+const READ_FLAG_GAPS = 8;
 
 const readName = (result) => decodeText(result.bytes(result.u16()));
 
 const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
 
+// They follow the messages of a READ, except from an older broker.
+const readGapEnds = (result) => (result.left ? readRows(result, () => ({ partition: result.u16(), sequence: result.u64() })) : []);
+
 const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
 
 const describeFrame = (subject, name) => new FrameWriter(Op.DESCRIBE, 5 + name.length).u8(subject).u16(name.length).bytes(name).frame;
 
-function withPositions(writer, positions) {
+function withPositions(writer, positions, flags = 0) {
   writer.u16(positions.size);
   for (const [partition, sequence] of positions) writer.u16(partition).u64(sequence);
-  return writer.frame;
+  return writer.u16(flags).frame;
 }
 
 class Queries {
@@ -2832,18 +2836,23 @@ class Queries {
 
   read(topic, positions) {
     const writer = new FrameWriter(Op.READ, 12 + idBytes(topic.id) + 10 * positions.size).id(topic.id).u16(0).u32(0).u16(READ_WAIT_MS);
-    return this.#ask(withPositions(writer, positions), (result) => {
+    return this.#ask(withPositions(writer, positions, READ_FLAG_GAPS), (result) => {
       const expected = new Map(positions);
-      return readRows(result, () => {
+      const frames = readRows(result, () => {
         const partition = result.u16();
         const sequence = result.u64();
-        if (expected.get(partition) !== sequence) throw new Error("a message is out of order");
+        if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a message is out of order");
         expected.set(partition, sequence + 1);
         const isReplayed = (result.skip(16).u16() & 2) !== 0;
         // The application may keep or transfer a value's buffer, so messages must not share one.
         const { key, value, headers, timestampMs } = readContent(result, true);
         return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
+      for (const { partition, sequence } of readGapEnds(result)) {
+        if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a gap is out of order");
+        expected.set(partition, sequence);
+      }
+      return { frames, advanced: [...expected].filter(([partition, sequence]) => sequence !== positions.get(partition)) };
     }, { waitMs: READ_WAIT_MS, topic });
   }
 
@@ -2908,7 +2917,7 @@ class Reader {
       next: async () => {
         while (this.#queue.length === 0 && this.#unread.size > 0) await (this.#fetching ??= this.#fetch().finally(() => { this.#fetching = null; }));
         const message = this.#queue.pop();
-        if (message) this.#returned.set(message.partition, message.sequence + 1);
+        if (message) this.#noteReturned(message.partition);
         else await this.close();
         return message ? { value: message, done: false } : { value: undefined, done: true };
       },
@@ -2929,22 +2938,32 @@ class Reader {
 
   #isWanted(partition, sequence) { return sequence <= (this.#ends?.get(partition) ?? Infinity); }
 
+  #firstUnread(partition) { return this.#unread.get(partition) ?? (this.#ends?.get(partition) ?? 0) + 1; }
+
+  // A gap may follow the message. Those of one partition are adjacent in the queue.
+  #noteReturned(partition) {
+    const next = this.#queue.at(-1);
+    this.#returned.set(partition, next?.partition === partition ? next.sequence : this.#firstUnread(partition));
+  }
+
   async #fetch() {
     const link = (this.#link ??= new Link(this.#settings, { hasDownloads: true, onUp() {}, onDown() {}, onFatal() {} }));
     const startedAt = now();
-    const frames = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
-      if (this.#isClosed) return [];
+    const { frames, advanced } = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
+      if (this.#isClosed) return { frames: [], advanced: [] };
       await this.close();
       throw error;
     });
     if (this.#isClosed) return;
-    for (const { partition, sequence } of frames) {
-      this.#unread.delete(partition); // moving to the back keeps a busy partition from starving the others
-      if (this.#isWanted(partition, sequence + 1)) this.#unread.set(partition, sequence + 1);
-    }
     this.#queue = frames.filter(({ partition, sequence }) => this.#isWanted(partition, sequence)).map((frame) => new StoredMessage(frame)).reverse();
+    const queued = new Set(this.#queue.map(({ partition }) => partition));
+    for (const [partition, sequence] of advanced) {
+      this.#unread.delete(partition); // moving to the back keeps a busy partition from starving the others
+      if (this.#isWanted(partition, sequence)) this.#unread.set(partition, sequence);
+      if (!queued.has(partition)) this.#returned.set(partition, this.#firstUnread(partition));
+    }
     if (this.#unread.size === 0) link.close();
-    else if (frames.length === 0 && now() - startedAt < EMPTY_READ_PAUSE_MS) await link.connection?.pause(EMPTY_READ_PAUSE_MS);
+    else if (advanced.length === 0 && now() - startedAt < EMPTY_READ_PAUSE_MS) await link.connection?.pause(EMPTY_READ_PAUSE_MS);
   }
 }
 

@@ -2117,6 +2117,7 @@ def start_point(start: str | None, sequence: Sequences | None, time: Moment | No
 """The requests of each administrative call and query, and the decoding of their results."""
 
 
+import math
 import struct
 from typing import Any, NamedTuple
 
@@ -2125,7 +2126,7 @@ _SUBJECT_TOPIC, _SUBJECT_GROUP = 0, 1
 _ALTER, _PURGE = 1, 2
 _ORIGINS = {"earliest": 0, "latest": 1, "sequence": 2, "time": 3, "last": 4}
 _READ_WAIT_MS = 1000
-_NO_FLAGS = bytes(2)
+_READ_FLAG_GAPS = 8
 _STORED_HEAD = struct.Struct(">HQ16xH")
 
 
@@ -2135,6 +2136,11 @@ class Located(NamedTuple):
     topic_id: int
     positions: dict[int, int]
     ends: dict[int, int]
+
+
+class ReadResult(NamedTuple):
+    messages: list[StoredMessage]
+    positions: dict[int, int]  # of the partitions that have advanced
 
 
 class _Fields:
@@ -2164,8 +2170,9 @@ class _Fields:
         return Retention(max_age_ms / 1000, *others)
 
 
-def _query(op: int, payload: bytes, topic: BoundTopic | None = None) -> Request:
-    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
+def _query(op: int, payload: bytes, topic: BoundTopic | None = None, flags: int = 0) -> Request:
+    frame = encode_frame(op, payload + struct.pack(">H", flags))
+    return Request(frame, "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
 
 
 def _encode_positions(positions: dict[int, int]) -> bytes:
@@ -2260,17 +2267,23 @@ def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int
     return positions
 
 
-def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions), topic)
+def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[ReadResult]:
+    payload = encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions)
+    result = yield _query(READ, payload, topic, _READ_FLAG_GAPS)
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)
-        if expected.get(partition) != sequence:
+        if sequence < expected.get(partition, math.inf):
             raise struct.error("a message is out of order")
-        expected[partition] += 1
+        expected[partition] = sequence + 1
         key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
         messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
-    return messages
+    if offset < len(result):  # older brokers have no gaps
+        for partition, gap_end in _Fields(result[offset:]).rows("HQ"):
+            if gap_end < expected.get(partition, math.inf):
+                raise struct.error("a gap is out of order")
+            expected[partition] = gap_end
+    return ReadResult(messages, {partition: at for partition, at in expected.items() if at != positions[partition]})
 
 
 # ---- _futures.py
@@ -3472,6 +3485,8 @@ class Reading:
         self._ends = {partition: math.inf if follow else end for partition, end in located.ends.items()}
         # Of the unfinished partitions, in the order in which the next READ names them.
         self._positions = {partition: at for partition, at in located.positions.items() if at <= self._ends[partition]}
+        # The start and the end of the gap, usually empty, after the last message that was read.
+        self._last_gaps = {partition: (at, at) for partition, at in located.positions.items()}
         self.messages: deque[StoredMessage] = deque()  # the application's threads take from the left
         self._waiters: list[tuple[float, Promise]] = []
         self._read_at = self._ping_at = 0.0
@@ -3481,6 +3496,11 @@ class Reading:
     def is_finished(self) -> bool:
         """It needs no more ticks."""
         return bool(self._error) or not self._positions
+
+    def after_gap(self, partition: int, position: int) -> int:
+        """Where a reader continues that has returned everything before `position`. Any thread may call it."""
+        start, end = self._last_gaps[partition]
+        return end if position == start else position
 
     def wait(self, deadline: float, promise: Promise) -> None:
         """The promise gets True once there is a message, or False at the deadline."""
@@ -3519,16 +3539,18 @@ class Reading:
             self._link.close()
         self._end_waits()
 
-    def set_result(self, messages: list[StoredMessage]) -> None:
-        """The result of a READ."""
-        for message in messages:
+    def set_result(self, result: ReadResult) -> None:
+        messages = [message for message in result.messages if message.sequence <= self._ends[message.partition]]
+        last_read = {message.partition: message.sequence for message in messages}
+        for partition, position in result.positions.items():
             # Moving to the back keeps a busy partition from starving the others.
-            self._positions.pop(message.partition, None)
-            if message.sequence < self._ends[message.partition]:
-                self._positions[message.partition] = message.sequence + 1
-        self.messages.extend([message for message in messages if message.sequence <= self._ends[message.partition]])
-        if messages:
+            del self._positions[partition]
+            if position <= self._ends[partition]:
+                self._positions[partition] = position
+            gap_start = last_read[partition] + 1 if partition in last_read else self._last_gaps[partition][0]
+            self._last_gaps[partition] = gap_start, int(min(position, self._ends[partition] + 1))
             self._read_at = 0.0
+        self.messages.extend(messages)
 
     def set_exception(self, error: BaseException) -> None:
         assert isinstance(error, MortarError)
@@ -4264,12 +4286,12 @@ class BaseReader:
     @property
     def positions(self) -> dict[int, int]:
         """The next sequence of each partition. Pass it as `sequence` to continue in another reader, or to move a group here."""
-        return dict(self._positions)
+        return {partition: self._reading.after_gap(partition, at) for partition, at in self._positions.items()}
 
     @property
     def is_at_end(self) -> bool:
         """A reader that does not follow has returned all its messages."""
-        return not self._follow and all(self._positions[partition] > end for partition, end in self._ends.items())
+        return not self._follow and all(self._reading.after_gap(partition, at) > self._ends[partition] for partition, at in self._positions.items())
 
     def _take(self) -> StoredMessage | None:
         try:

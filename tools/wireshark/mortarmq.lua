@@ -114,8 +114,8 @@ local client = {
         group = { "", "group_id u16, topic_len u16, topic, member_count u16, cursors_len u16, *cursors", "group {group_id} of {topic}",
             optional = { "", "is_settled u8", repeats = true } },
         [0x12] = { "", "locations_len u16, *locations", "{locations_len} partitions" },
-        [0x13] = { "", "messages_len u16, *messages", "{messages_len} messages" },
-        peek = { "", "messages_len u16, *peeked", "{messages_len} messages, peek" },
+        [0x13] = { "", "messages_len u16, *messages", "{messages_len} messages", optional = { "", "positions_len u16, *positions" } },
+        peek = { "", "messages_len u16, *peeked", "{messages_len} messages, peek", optional = { "", "positions_len u16, *positions" } },
         [0x14] = { "", "group_id u16, created u8", "group {group_id} {group_created}", rename = { created = "group_created" } },
         [0x15] = { "", "revocation_count u64, anonymous u8, tokens_len u16, *tokens", "{tokens_len} tokens" },
     },
@@ -275,7 +275,8 @@ local function fits_messages(tvb, offset, ends, extra_bytes)
         if not (skip(28, 2) and skip(0, 4) and skip(8, 4)) or is_kafka and not skip(0, 4) then return false end
         offset = offset + extra_bytes
     end
-    return offset == ends
+    -- The ends of gaps may follow.
+    return offset == ends or offset + 2 <= ends and offset + 2 + 10 * tvb(offset, 2):uint() == ends
 end
 
 -- A result does not say what DESCRIBE describes or whether READ peeks, and a capture may lack the request, so its layout decides.

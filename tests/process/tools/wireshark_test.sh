@@ -154,6 +154,7 @@ expect_result 11 "0005 0001 74 0000 0001 $(u64 7 9 2 0 0) 01 00 01" is_settled "
 message="0000 $(u64 7 0 0) 0000 0001 6b 00000002 6162 $(u64 1) 00000005 01 6e 0001 76"
 expect_result 13 "0002 $message 00000400 $message 00000002" whole_value_len "OK READ 2 messages, peek;1024,2"
 expect_result 13 "0002 $message $message" whole_value_len "OK READ 2 messages;"
+expect_result 13 "0001 $message 00000400 0001 0000 0000010000000000" positions_len "OK READ 1 messages, peek;1"
 
 # --- long topic ids, and the ids 65535 of a group and of the ledger
 long="ffff 00010001"

@@ -7,6 +7,7 @@ import { Origin } from "./start_point.js";
 const Subject = { TOPIC: 0, GROUP: 1 };
 const Action = { ALTER: 1, PURGE: 2 };
 const READ_WAIT_MS = 1000;
+export const READ_FLAG_GAPS = 8;
 
 /** @typedef {import("./bytes.js").FieldReader} Fields */
 /** @typedef {{ topic: BoundTopic, positions: Map<number, number>, ends: Map<number, number> }} Located the next and the last sequence by partition */
@@ -17,17 +18,21 @@ const readName = (result) => decodeText(result.bytes(result.u16()));
 /** @type {<T>(result: Fields, readRow: (index: number) => T) => T[]} */
 export const readRows = (result, readRow) => Array.from({ length: result.u16() }, (_, index) => readRow(index));
 
+// They follow the messages of a READ, except from an older broker.
+/** @param {Fields} result */
+export const readGapEnds = (result) => (result.left ? readRows(result, () => ({ partition: result.u16(), sequence: result.u64() })) : []);
+
 /** @param {Fields} result */
 export const readRetention = (result) => ({ maxAgeMs: result.u64(), maxBytes: result.u64(), whenSettled: result.u8() === 1, dropsUnsettled: result.u8() === 1 });
 
 /** @type {(subject: number, name: Uint8Array) => Uint8Array} */
 const describeFrame = (subject, name) => new FrameWriter(Op.DESCRIBE, 5 + name.length).u8(subject).u16(name.length).bytes(name).frame;
 
-/** @type {(writer: FrameWriter, positions: Map<number, number>) => Uint8Array} */
-function withPositions(writer, positions) {
+/** @type {(writer: FrameWriter, positions: Map<number, number>, flags?: number) => Uint8Array} */
+function withPositions(writer, positions, flags = 0) {
   writer.u16(positions.size);
   for (const [partition, sequence] of positions) writer.u16(partition).u64(sequence);
-  return writer.frame;
+  return writer.u16(flags).frame;
 }
 
 export class Queries {
@@ -119,18 +124,23 @@ export class Queries {
    */
   read(topic, positions) {
     const writer = new FrameWriter(Op.READ, 12 + idBytes(topic.id) + 10 * positions.size).id(topic.id).u16(0).u32(0).u16(READ_WAIT_MS);
-    return this.#ask(withPositions(writer, positions), (result) => {
+    return this.#ask(withPositions(writer, positions, READ_FLAG_GAPS), (result) => {
       const expected = new Map(positions);
-      return readRows(result, () => {
+      const frames = readRows(result, () => {
         const partition = result.u16();
         const sequence = result.u64();
-        if (expected.get(partition) !== sequence) throw new Error("a message is out of order");
+        if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a message is out of order");
         expected.set(partition, sequence + 1);
         const isReplayed = (result.skip(16).u16() & 2) !== 0;
         // The application may keep or transfer a value's buffer, so messages must not share one.
         const { key, value, headers, timestampMs } = readContent(result, true);
         return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
+      for (const { partition, sequence } of readGapEnds(result)) {
+        if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a gap is out of order");
+        expected.set(partition, sequence);
+      }
+      return { frames, advanced: [...expected].filter(([partition, sequence]) => sequence !== positions.get(partition)) };
     }, { waitMs: READ_WAIT_MS, topic });
   }
 

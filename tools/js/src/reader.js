@@ -43,7 +43,7 @@ export class Reader {
       next: async () => {
         while (this.#queue.length === 0 && this.#unread.size > 0) await (this.#fetching ??= this.#fetch().finally(() => { this.#fetching = null; }));
         const message = this.#queue.pop();
-        if (message) this.#returned.set(message.partition, message.sequence + 1);
+        if (message) this.#noteReturned(message.partition);
         else await this.close();
         return message ? { value: message, done: false } : { value: undefined, done: true };
       },
@@ -65,21 +65,33 @@ export class Reader {
   /** @type {(partition: number, sequence: number) => boolean} */
   #isWanted(partition, sequence) { return sequence <= (this.#ends?.get(partition) ?? Infinity); }
 
+  /** @param {number} partition */
+  #firstUnread(partition) { return this.#unread.get(partition) ?? (this.#ends?.get(partition) ?? 0) + 1; }
+
+  // A gap may follow the message. Those of one partition are adjacent in the queue.
+  /** @param {number} partition */
+  #noteReturned(partition) {
+    const next = this.#queue.at(-1);
+    this.#returned.set(partition, next?.partition === partition ? next.sequence : this.#firstUnread(partition));
+  }
+
   async #fetch() {
     const link = (this.#link ??= new Link(this.#settings, { hasDownloads: true, onUp() {}, onDown() {}, onFatal() {} }));
     const startedAt = now();
-    const frames = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
-      if (this.#isClosed) return [];
+    const { frames, advanced } = await new Queries(link, Infinity).read(this.#topic, this.#unread).catch(async (error) => {
+      if (this.#isClosed) return { frames: [], advanced: [] };
       await this.close();
       throw error;
     });
     if (this.#isClosed) return;
-    for (const { partition, sequence } of frames) {
-      this.#unread.delete(partition); // moving to the back keeps a busy partition from starving the others
-      if (this.#isWanted(partition, sequence + 1)) this.#unread.set(partition, sequence + 1);
-    }
     this.#queue = frames.filter(({ partition, sequence }) => this.#isWanted(partition, sequence)).map((frame) => new StoredMessage(frame)).reverse();
+    const queued = new Set(this.#queue.map(({ partition }) => partition));
+    for (const [partition, sequence] of advanced) {
+      this.#unread.delete(partition); // moving to the back keeps a busy partition from starving the others
+      if (this.#isWanted(partition, sequence)) this.#unread.set(partition, sequence);
+      if (!queued.has(partition)) this.#returned.set(partition, this.#firstUnread(partition));
+    }
     if (this.#unread.size === 0) link.close();
-    else if (frames.length === 0 && now() - startedAt < EMPTY_READ_PAUSE_MS) await link.connection?.pause(EMPTY_READ_PAUSE_MS);
+    else if (advanced.length === 0 && now() - startedAt < EMPTY_READ_PAUSE_MS) await link.connection?.pause(EMPTY_READ_PAUSE_MS);
   }
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import struct
 from typing import Any, NamedTuple
 
@@ -43,7 +44,7 @@ _SUBJECT_TOPIC, _SUBJECT_GROUP = 0, 1
 _ALTER, _PURGE = 1, 2
 _ORIGINS = {"earliest": 0, "latest": 1, "sequence": 2, "time": 3, "last": 4}
 _READ_WAIT_MS = 1000
-_NO_FLAGS = bytes(2)
+_READ_FLAG_GAPS = 8
 _STORED_HEAD = struct.Struct(">HQ16xH")
 
 
@@ -53,6 +54,11 @@ class Located(NamedTuple):
     topic_id: int
     positions: dict[int, int]
     ends: dict[int, int]
+
+
+class ReadResult(NamedTuple):
+    messages: list[StoredMessage]
+    positions: dict[int, int]  # of the partitions that have advanced
 
 
 class _Fields:
@@ -82,8 +88,9 @@ class _Fields:
         return Retention(max_age_ms / 1000, *others)
 
 
-def _query(op: int, payload: bytes, topic: BoundTopic | None = None) -> Request:
-    return Request(encode_frame(op, payload + _NO_FLAGS), "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
+def _query(op: int, payload: bytes, topic: BoundTopic | None = None, flags: int = 0) -> Request:
+    frame = encode_frame(op, payload + struct.pack(">H", flags))
+    return Request(frame, "change" if op == SEEK else "none", needs_version_2=True, topic=topic)
 
 
 def _encode_positions(positions: dict[int, int]) -> bytes:
@@ -178,14 +185,20 @@ def seek_steps(topic: str, group: str, start: StartPoint) -> Steps[dict[int, int
     return positions
 
 
-def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[list[StoredMessage]]:
-    result = yield _query(READ, encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions), topic)
+def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[ReadResult]:
+    payload = encode_id(topic.topic_id) + struct.pack(">HIH", 0, 0, _READ_WAIT_MS) + _encode_positions(positions)
+    result = yield _query(READ, payload, topic, _READ_FLAG_GAPS)
     messages, offset, expected = [], 2, dict(positions)
     for _ in range(_Fields(result).count()):
         partition, sequence, flags = _STORED_HEAD.unpack_from(result, offset)
-        if expected.get(partition) != sequence:
+        if sequence < expected.get(partition, math.inf):
             raise struct.error("a message is out of order")
-        expected[partition] += 1
+        expected[partition] = sequence + 1
         key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
         messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
-    return messages
+    if offset < len(result):  # older brokers have no gaps
+        for partition, gap_end in _Fields(result[offset:]).rows("HQ"):
+            if gap_end < expected.get(partition, math.inf):
+                raise struct.error("a gap is out of order")
+            expected[partition] = gap_end
+    return ReadResult(messages, {partition: at for partition, at in expected.items() if at != positions[partition]})

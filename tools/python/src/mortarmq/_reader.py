@@ -38,12 +38,12 @@ class BaseReader:
     @property
     def positions(self) -> dict[int, int]:
         """The next sequence of each partition. Pass it as `sequence` to continue in another reader, or to move a group here."""
-        return dict(self._positions)
+        return {partition: self._reading.after_gap(partition, at) for partition, at in self._positions.items()}
 
     @property
     def is_at_end(self) -> bool:
         """A reader that does not follow has returned all its messages."""
-        return not self._follow and all(self._positions[partition] > end for partition, end in self._ends.items())
+        return not self._follow and all(self._reading.after_gap(partition, at) > self._ends[partition] for partition, at in self._positions.items())
 
     def _take(self) -> StoredMessage | None:
         try:

@@ -6,7 +6,7 @@ import math
 from collections import deque
 
 from ._admin import Admin, BoundTopic, Call
-from ._calls import Located, read_steps
+from ._calls import Located, ReadResult, read_steps
 from ._errors import MortarError, closed_error
 from ._link import Link
 from ._loop import Loop, Promise
@@ -30,6 +30,8 @@ class Reading:
         self._ends = {partition: math.inf if follow else end for partition, end in located.ends.items()}
         # Of the unfinished partitions, in the order in which the next READ names them.
         self._positions = {partition: at for partition, at in located.positions.items() if at <= self._ends[partition]}
+        # The start and the end of the gap, usually empty, after the last message that was read.
+        self._last_gaps = {partition: (at, at) for partition, at in located.positions.items()}
         self.messages: deque[StoredMessage] = deque()  # the application's threads take from the left
         self._waiters: list[tuple[float, Promise]] = []
         self._read_at = self._ping_at = 0.0
@@ -39,6 +41,11 @@ class Reading:
     def is_finished(self) -> bool:
         """It needs no more ticks."""
         return bool(self._error) or not self._positions
+
+    def after_gap(self, partition: int, position: int) -> int:
+        """Where a reader continues that has returned everything before `position`. Any thread may call it."""
+        start, end = self._last_gaps[partition]
+        return end if position == start else position
 
     def wait(self, deadline: float, promise: Promise) -> None:
         """The promise gets True once there is a message, or False at the deadline."""
@@ -77,16 +84,18 @@ class Reading:
             self._link.close()
         self._end_waits()
 
-    def set_result(self, messages: list[StoredMessage]) -> None:
-        """The result of a READ."""
-        for message in messages:
+    def set_result(self, result: ReadResult) -> None:
+        messages = [message for message in result.messages if message.sequence <= self._ends[message.partition]]
+        last_read = {message.partition: message.sequence for message in messages}
+        for partition, position in result.positions.items():
             # Moving to the back keeps a busy partition from starving the others.
-            self._positions.pop(message.partition, None)
-            if message.sequence < self._ends[message.partition]:
-                self._positions[message.partition] = message.sequence + 1
-        self.messages.extend([message for message in messages if message.sequence <= self._ends[message.partition]])
-        if messages:
+            del self._positions[partition]
+            if position <= self._ends[partition]:
+                self._positions[partition] = position
+            gap_start = last_read[partition] + 1 if partition in last_read else self._last_gaps[partition][0]
+            self._last_gaps[partition] = gap_start, int(min(position, self._ends[partition] + 1))
             self._read_at = 0.0
+        self.messages.extend(messages)
 
     def set_exception(self, error: BaseException) -> None:
         assert isinstance(error, MortarError)

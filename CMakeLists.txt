@@ -107,7 +107,7 @@ target_link_libraries(mortar_model PUBLIC fmt::fmt)
 file(GLOB MODEL_SOURCES RELATIVE ${CMAKE_SOURCE_DIR}/sim sim/model/*.cc)
 mortar_library(mortar_sim sim EXCEPT ${MODEL_SOURCES})
 target_link_libraries(mortar_sim PUBLIC mortar_model mortar_io_sim mortar_nemesis mortar_io_real
-  PRIVATE nlohmann_json::nlohmann_json)
+  PRIVATE nlohmann_json::nlohmann_json PkgConfig::CODECS)
 # The picture of a run is a page that the program carries.
 file(READ sim/report/page.html MORTAR_PAGE)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS sim/report/page.html)

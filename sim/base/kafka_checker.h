@@ -3,9 +3,9 @@
 #pragma once
 
 #include "sim/base/checker.h"
-#include "sim/base/kafka_batch.h"
 #include "sim/base/kafka_group_messages.h"
 #include "sim/base/kafka_messages.h"
+#include "sim/image/kafka_batch.h"
 
 namespace mortar::sim {
 
@@ -31,7 +31,9 @@ struct KafkaFetched {
     std::int64_t asked_offset = 0;
     std::int64_t high_watermark = 0;
     std::int64_t last_stable_offset = 0;
-    std::vector<kafka_wire::Record> records = {};
+    int version = 0;                               // of the request
+    std::vector<kafka_wire::Record> records = {};  // with those before asked_offset
+    std::vector<kafka_wire::Batch> batches = {};   // without their records
 };
 
 // One partition of an OffsetCommit request or an OffsetFetch response.
@@ -60,6 +62,8 @@ class KafkaChecker : public Checker {
     virtual void on_batch_sent(const kafka_wire::Batch&) {}
     virtual void on_batch_ok(KafkaTicks, PartitionKey, const kafka_wire::Batch&,
                              std::int64_t /*base_offset*/) {}
+    // After on_batch_ok, unless the batch or the settings of its topic give the broker a reason to change it.
+    virtual void on_verbatim_batch(PartitionKey, std::int64_t /*base_offset*/) {}
     virtual void on_batch_error(const kafka_wire::Batch&, const KafkaBatchError&) {}
     virtual void on_fetched(KafkaTicks, const KafkaFetched&) {}
     virtual void on_out_of_range(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}

@@ -170,6 +170,9 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_join_delay_ms", "ms",
          "with kafka, how long its empty group waits for further members", 0, 60'000,
          one_of({0, 3000})},
+        {LOAD, "kafka_batches", "",
+         "1 = with kafka, batches are compressed, and read and deleted in part", 0, 1,
+         one_of({0, 1, 1, 1})},
         {LOAD, "kafka_model", "", "a model predicts a new cluster's Kafka responses, mostly about",
          0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 6, 1, 0, 3, 5, 0})},
         {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
@@ -226,12 +229,13 @@ std::vector<Row> consumer_rows() {
     };
 }
 
-// One run in 16 starts in an older format.
+// One run in 12 starts in an older format.
 Draw format_draw() {
     Draw draw =
         one_of({FORMAT_STAYS_1, FORMAT_STARTS_AT_2, FORMAT_STARTS_AT_3, FORMAT_RAISED_FROM_1_TO_4,
-                FORMAT_RAISED_FROM_2_TO_4, FORMAT_RAISED_FROM_3_TO_4});
-    draw.values.resize(16 * draw.values.size(), FORMAT_STARTS_AT_4);
+                FORMAT_RAISED_FROM_2_TO_4, FORMAT_RAISED_FROM_3_TO_4, FORMAT_RAISED_FROM_3_TO_4,
+                FORMAT_RAISED_FROM_3_TO_4});
+    draw.values.resize(12 * draw.values.size(), FORMAT_STARTS_AT_4);
     return draw;
 }
 
@@ -347,6 +351,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
     if (version->second <= 7) pins.try_emplace("saturation", 0);
     if (version->second <= 7) pins.try_emplace("kafka_model", 0);
+    if (version->second <= 7) pins.try_emplace("kafka_batches", 0);
 }
 
 // Null unless the pins select a version in which the parameter had fewer values.

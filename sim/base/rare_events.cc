@@ -472,6 +472,20 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "observer: a PUB to a long topic id gets its OK", "the id does not fit in 16 bits"},
         {BOTH, "checker: a dead letter has a long topic id", "its envelope is of version 2"},
 
+        // Faults and clients reach the inside of stored batches.
+        {BOTH, "batch checker: retention stops inside a batch", "the disk keeps all of it"},
+        {BOTH, "batch checker: a READ starts inside a batch", "earlier messages are left out"},
+        {BOTH, "batch checker: a SEEK goes inside a batch", "earlier messages are not delivered"},
+        {BOTH, "batch checker: a resent PUB is found inside a batch", "it gets its own sequence"},
+        {BOTH, "batch checker: a backup starts inside a batch", "the archive has all of it"},
+        {BOTH, "batch checker: a fetch starts inside a batch", "the client skips what it has"},
+        {BOTH, "batch checker: the rest of a trimmed batch is fetched", "it is encoded again"},
+        {BOTH, "batch checker: an old Fetch meets Zstandard", "the batch is decompressed"},
+        {BOTH, "batch checker: a log has batches of formats 3 and 4",
+         "the format was raised under load"},
+        {THREE, "batch checker: a deposed leader's log ends inside a batch",
+         "the two leaders' records have other bounds"},
+        {THREE, "nemesis: a stored batch is corrupted", "it is repaired as a whole"},
         // The Kafka listener, which only runs with kafka=1 have.
         {BOTH, "kafka: the offsets topic is compacted", "its older records are then trimmed"},
         {THREE, "kafka: a write of offsets has an unknown outcome", "the topic is read again"},

@@ -72,12 +72,18 @@ Result<void> BackupChecker::add_records(Restored& restored, const Catalog& catal
                                   event);
     };
     while (!records.empty()) {
-        const Record record = MORTAR_TRY(parse_record(records));
-        records = records.subspan(record_bytes(record));
-        if (record.kind == RecordKind::LEDGER)
-            MORTAR_TRY(read_ledger_events(record.value, on_event));
-        restored.digests[{log, record.sequence}] = payload_digest(
-            record.key.data(), record.key.size(), record.value.data(), record.value.size());
+        const std::optional<ParsedRecord> parsed = parse_seen_record(records);
+        if (!parsed)
+            return make_error(ErrorCode::CHECKSUM_MISMATCH, "an archive has a corrupt record");
+        records = records.subspan(parsed->size_bytes);
+        if (log.topic_id == LEDGER_TOPIC) MORTAR_TRY(read_ledger_events(parsed->value, on_event));
+        const Topic* topic = catalog.find_topic(log.topic_id);
+        MORTAR_SOMETIMES(topic != nullptr && !parsed->head.is_plain() &&
+                             parsed->head.sequence <=
+                                 topic->retention.trimmed_through(log.partition.value).value,
+                         "batch checker: a backup starts inside a batch");
+        for (const SeenRecord& message : parsed->messages())
+            restored.digests[{log, Sequence(message.sequence)}] = message.digest;
     }
     return {};
 }

@@ -32,4 +32,7 @@ std::unique_ptr<Checker> make_query_checker(const WorldView& world,
                                             Violations& violations);
 std::unique_ptr<Checker> make_seek_checker(const WorldView& world, Violations& violations);
 
+// 44.
+std::unique_ptr<Checker> make_boundary_checker(Violations& violations);
+
 }  // namespace mortar::sim

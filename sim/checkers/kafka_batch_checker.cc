@@ -80,7 +80,7 @@ class KafkaBatchesWhole final : public KafkaChecker {
     // producer_id, producer_seq and digest.
     using Identity = std::tuple<std::uint64_t, std::uint64_t, std::uint64_t>;
 
-    // Nothing if its batch was compressed, or if equal records were sent in different places.
+    // Nothing if equal records were sent in different places.
     std::optional<Place> place_of(const SeenRecord& record) const {
         if (!record.is_from_kafka) return Place{};
         const auto found = places_.find({record.producer_id, record.producer_seq, record.digest});

@@ -10,6 +10,7 @@ inline constexpr int KAFKA_BATCHES_CHECKER = 71;
 inline constexpr int KAFKA_FETCHES_CHECKER = 72;
 inline constexpr int KAFKA_OFFSETS_CHECKER = 73;
 inline constexpr int KAFKA_GENERATIONS_CHECKER = 74;
+inline constexpr int KAFKA_BYTES_CHECKER = 75;
 inline constexpr int KAFKA_HOLDS_CHECKER = 81;
 
 // Nobody deletes it.
@@ -24,6 +25,8 @@ std::unique_ptr<KafkaChecker> make_kafka_fetch_checker(const WorldView& world,
 std::unique_ptr<KafkaChecker> make_kafka_offset_checker(const WorldView& world,
                                                         Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_generation_checker(Violations& violations);
+std::unique_ptr<KafkaChecker> make_kafka_bytes_checker(const WorldView& world,
+                                                       Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world,
                                                       Violations& violations);
 

@@ -20,8 +20,17 @@ class KafkaFetchesTrue final : public KafkaChecker {
     void on_fetched(KafkaTicks ticks, const KafkaFetched& fetched) override {
         const PartitionKey log = fetched.log;
         std::int64_t next = fetched.asked_offset;
-        // A response may begin before the offset that was asked for.
-        if (!fetched.records.empty()) next = std::min(next, fetched.records.front().offset);
+        if (!fetched.batches.empty()) {
+            const kafka_wire::Batch& first = fetched.batches.front();
+            expect(first.end_offset > next, "a fetch begins with the batch that has its offset",
+                   log, next, "comes after the first batch");
+            expect(first.base_offset >= known_before(ticks, logs_[log].starts),
+                   "a fetch returns no record that was removed before it", log, first.base_offset,
+                   "is returned");
+            MORTAR_SOMETIMES(first.base_offset < next,
+                             "batch checker: a fetch starts inside a batch");
+            next = std::min(next, first.base_offset);
+        }
         for (const kafka_wire::Record& record : fetched.records) {
             expect(record.offset == next, "a fetch returns records in order, without gaps", log,
                    next, "is not the next one");
@@ -33,6 +42,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
                "without transactions, the last stable offset is the high watermark", log,
                fetched.last_stable_offset, "is not");
         note_end(ticks, log, fetched.high_watermark);
+        note_start(ticks, log);
     }
 
     void on_out_of_range(KafkaTicks ticks, PartitionKey log, std::int64_t offset) override {
@@ -48,6 +58,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
             expect(offset >= 0 && (offset <= start_of(log) || is_deleted(log)),
                    "the earliest offset is the first that retention has kept", log, offset,
                    "is given");
+            note_start(ticks, log);
         } else if (time == kafka_wire::LATEST_TIME) {
             expect(offset >= end_before(ticks, log),
                    "the latest offset follows all that was acknowledged or fetched before", log,
@@ -85,8 +96,9 @@ class KafkaFetchesTrue final : public KafkaChecker {
         bool has_found = false;  // the record at `end`
     };
     struct KafkaLog {
-        std::map<std::uint64_t, std::int64_t> ends = {{0, 0}};  // by the tick that told of it
-        std::map<std::int64_t, std::int64_t> timestamps;        // by offset
+        std::map<std::uint64_t, std::int64_t> ends = {{0, 0}};    // by the tick that told of it
+        std::map<std::uint64_t, std::int64_t> starts = {{0, 0}};  // likewise
+        std::map<std::int64_t, std::int64_t> timestamps;          // by offset
         std::vector<Search> searches;
     };
 
@@ -94,10 +106,20 @@ class KafkaFetchesTrue final : public KafkaChecker {
         std::map<std::uint64_t, std::int64_t>& ends = logs_[log].ends;
         if (end > ends.rbegin()->second) ends[ticks.answered] = end;
     }
+    void note_start(KafkaTicks ticks, PartitionKey log) {
+        std::map<std::uint64_t, std::int64_t>& starts = logs_[log].starts;
+        if (const std::int64_t start = start_of(log); start > starts.rbegin()->second)
+            starts[ticks.answered] = start;
+    }
+
     // A deposed leader that still believes in its lease shows an older state.
+    std::int64_t known_before(KafkaTicks ticks,
+                              const std::map<std::uint64_t, std::int64_t>& by_tick) const {
+        return world_.clocks_keep_margin ? std::prev(by_tick.upper_bound(ticks.asked))->second : 0;
+    }
+
     std::int64_t end_before(KafkaTicks ticks, PartitionKey log) {
-        if (!world_.clocks_keep_margin) return 0;
-        return std::prev(logs_[log].ends.upper_bound(ticks.asked))->second;
+        return known_before(ticks, logs_[log].ends);
     }
     // Its last trim may then not have been seen.
     bool is_deleted(PartitionKey log) const {

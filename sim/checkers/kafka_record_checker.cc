@@ -15,7 +15,6 @@ class KafkaRecordsKept final : public KafkaChecker {
         : KafkaChecker(KAFKA_RECORDS_CHECKER, violations), world_(world) {}
 
     void on_batch_sent(const kafka_wire::Batch& batch) override {
-        has_compressed_ = has_compressed_ || batch.compressed_count > 0;
         for (const kafka_wire::Record& record : batch.records) {
             ++send_counts_[record.digest()];
             sent_whole_.insert(record.whole_digest());
@@ -39,7 +38,7 @@ class KafkaRecordsKept final : public KafkaChecker {
             expect(!told.producer || (told.producer == producer && batch.producer_id >= 0),
                    ONE_RECORD, log, offset, "is acknowledged for two records");
             told.producer = producer;
-            if (i < batch.records.size()) note_content(log, offset, batch.records[i]);
+            note_content(log, offset, batch.records[i]);
         }
     }
 
@@ -96,7 +95,7 @@ class KafkaRecordsKept final : public KafkaChecker {
         std::unordered_map<std::uint64_t, std::uint64_t> last_seq;  // by producer_id
         for (const auto& [sequence, record] : log) {
             if (!record.is_from_kafka) continue;
-            expect(has_compressed_ || ++copies[record.digest] <= send_counts_[record.digest],
+            expect(++copies[record.digest] <= send_counts_[record.digest],
                    "a record is stored at most as often as it was sent and not refused", key,
                    kafka_offset_of(record),
                    "has a copy that no lost connection, lost leader or timeout explains");
@@ -186,7 +185,7 @@ class KafkaRecordsKept final : public KafkaChecker {
         expect(
             told.content->headers_digest.value_or(record.headers_digest) == record.headers_digest,
             KEPT, log, offset, "holds other headers");
-        expect(!record.is_from_kafka || has_compressed_ || !told.content->whole_digest ||
+        expect(!record.is_from_kafka || !told.content->whole_digest ||
                    sent_whole_.contains(*told.content->whole_digest),
                KEPT, log, offset, "was fetched differently than any record was sent");
     }
@@ -202,7 +201,6 @@ class KafkaRecordsKept final : public KafkaChecker {
     std::map<Place, ConnId> awaiting_retry_;                        // by the end of the batch
     std::unordered_map<std::uint64_t, std::uint64_t> send_counts_;  // by digest, without refusals
     std::unordered_set<std::uint64_t> sent_whole_;
-    bool has_compressed_ = false;  // so some records that were sent are unknown
     std::map<Place, std::int64_t> base_offsets_;
     std::map<PartitionKey, std::map<std::int64_t, Told>> told_;
     std::set<TopicId> deleted_;

@@ -115,8 +115,10 @@ void RetentionChecker::on_msg_to_nobody(const GroupPartition& where, Sequence se
 }
 
 void RetentionChecker::on_fetched(KafkaTicks, const KafkaFetched& fetched) {
-    for (const kafka_wire::Record& record : fetched.records)
-        note_sent(fetched.log, Sequence(static_cast<std::uint64_t>(record.offset) + 1));
+    for (const kafka_wire::Record& record : fetched.records) {
+        if (record.offset >= fetched.asked_offset)
+            note_sent(fetched.log, Sequence(static_cast<std::uint64_t>(record.offset) + 1));
+    }
 }
 
 void RetentionChecker::note_sent(PartitionKey log, Sequence sequence) {

@@ -4,7 +4,6 @@
 #include <array>
 #include <charconv>
 #include <cstdlib>
-#include <cstring>
 
 #include "core/base/assert.h"
 #include "core/base/bytes.h"
@@ -17,18 +16,6 @@ namespace mortar::sim {
 namespace {
 
 constexpr std::size_t HEAD_BYTES = 6;
-constexpr std::size_t FIXED_BYTES = 56;
-constexpr std::size_t VALUE_LENGTH_AT = 12;
-constexpr std::size_t KIND_AT = 52;
-constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
-constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
-constexpr std::uint8_t EXTENSION_OF_BATCH = 4;
-constexpr std::uint64_t KIND_DEAD_LETTER = 1;
-constexpr std::uint64_t KIND_REPLAY = 2;
-constexpr std::size_t ENVELOPE_VERSION_AT = 4;
-constexpr std::size_t ENVELOPE_HOPS_AT = 6;
-constexpr std::size_t ENVELOPE_HOP_BYTES = 35;
-constexpr std::size_t ENVELOPE_LONG_HOP_BYTES = 37;
 constexpr std::uint64_t SECTOR_BYTES = 512;
 constexpr std::uint64_t GAP_BYTES_MIN = 4;
 constexpr std::uint64_t INNER_GAP_BYTES = 8;
@@ -41,44 +28,6 @@ constexpr std::uint64_t WINDOW_BYTES_MAX = 16 * 1024;
 template <class T>
 T number(ByteSpan bytes, std::size_t at) {
     return load_be<T>(bytes.data() + at);
-}
-
-bool has_long_hops(ByteSpan envelope) {
-    return number<std::uint8_t>(envelope, ENVELOPE_VERSION_AT) == 2;
-}
-
-std::size_t offset_of_hop(ByteSpan envelope, std::size_t index) {
-    return ENVELOPE_HOPS_AT +
-           index * (has_long_hops(envelope) ? ENVELOPE_LONG_HOP_BYTES : ENVELOPE_HOP_BYTES);
-}
-
-SeenDeath death_of(ByteSpan envelope) {
-    const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
-    ByteReader hop(envelope.subspan(offset_of_hop(envelope, hop_count - 1)));
-    const std::uint32_t topic_id = has_long_hops(envelope) ? hop.u32() : hop.u16();
-    return {topic_id, hop.u16(), hop.u64(), hop.u16()};
-}
-
-void read_extensions(ByteSpan extensions, SeenRecord& record) {
-    ByteReader reader(extensions);
-    while (reader.remaining() > 0 && !reader.failed()) {
-        const std::uint8_t type = reader.u8();
-        const ByteSpan bytes = reader.bytes(reader.u32());
-        if (type == EXTENSION_OF_HEADERS)
-            record.headers_digest = payload_digest(nullptr, 0, bytes.data(), bytes.size());
-        if (type == EXTENSION_OF_FIRST_TIME)
-            record.first_timestamp_unix_ms = ByteReader(bytes).u64();
-        if (type == EXTENSION_OF_BATCH) {
-            record.is_from_kafka = true;
-            record.is_published = false;
-        }
-    }
-}
-
-ByteSpan original_of(ByteSpan envelope) {
-    if (envelope.size() < ENVELOPE_HOPS_AT) return {};
-    const std::size_t hop_count = number<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
-    return envelope.subspan(std::min(envelope.size(), offset_of_hop(envelope, hop_count)));
 }
 
 // Where the record after the offset `here` stands in a segment with blocks. len: the four bytes there.
@@ -220,73 +169,6 @@ Sequence last_in_start_windows(const Image& image, const std::string& path) {
             last, is_packed ? last_of_packed_producer(reader) : last_of_plain_producer(reader));
     }
     return Sequence(last);
-}
-
-std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
-    if (bytes.size() < FIXED_BYTES) return std::nullopt;
-    const std::size_t record_bytes = std::size_t{number<std::uint32_t>(bytes, 0)} + 4;
-    const std::size_t key_bytes = number<std::uint16_t>(bytes, 10);
-    const std::size_t value_bytes = number<std::uint32_t>(bytes, VALUE_LENGTH_AT);
-    const std::size_t value_end = FIXED_BYTES + key_bytes + value_bytes;
-    if (record_bytes > bytes.size() || record_bytes < value_end) return std::nullopt;
-    bytes = bytes.first(record_bytes);
-    if (crc32c(bytes.subspan(8)) != number<std::uint32_t>(bytes, 4)) return std::nullopt;
-    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes, value_bytes);
-    SeenRecord record;
-    record.sequence = number<std::uint64_t>(bytes, 16);
-    record.producer_id = number<std::uint64_t>(bytes, 24);
-    record.producer_seq = number<std::uint64_t>(bytes, 32);
-    record.timestamp_unix_ms = number<std::uint64_t>(bytes, 40);
-    record.leader_epoch = number<std::uint32_t>(bytes, 48);
-    record.digest =
-        payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
-    const std::uint64_t kind = number<std::uint8_t>(bytes, KIND_AT);
-    record.is_published = kind == 0 || kind == KIND_REPLAY;
-    if (kind == KIND_DEAD_LETTER) record.death = death_of(value);
-    if (kind == KIND_REPLAY) {
-        const ByteSpan original = original_of(value);
-        record.original_digest =
-            payload_digest(bytes.data() + FIXED_BYTES, key_bytes, original.data(), original.size());
-    }
-    read_extensions(bytes.subspan(value_end), record);
-    return ParsedRecord{record, value, record_bytes};
-}
-
-std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
-                             std::size_t value_bytes) {
-    constexpr std::uint64_t FACTOR = 0x9E3779B97F4A7C15u;
-    std::uint64_t hash = 14695981039346656037u;
-    const auto mix = [&hash](std::uint64_t word) {
-        hash = (hash ^ word) * FACTOR;
-        hash ^= hash >> 32;
-    };
-    const auto mix_all = [&mix](const std::byte* bytes, std::size_t count) {
-        mix(count);
-        std::size_t at = 0;
-        // Four lanes, for a single one would wait for each multiplication.
-        std::uint64_t lanes[4] = {1, 2, 3, 4};
-        for (; count - at >= sizeof(lanes); at += sizeof(lanes)) {
-            std::uint64_t words[4];
-            std::memcpy(words, bytes + at, sizeof(words));
-#pragma GCC unroll 4  // or gcc keeps the lanes in memory
-            for (std::size_t i = 0; i < 4; ++i) {
-                lanes[i] = (lanes[i] ^ words[i]) * FACTOR;
-                lanes[i] ^= lanes[i] >> 32;
-            }
-        }
-        if (at > 0) {
-            for (const std::uint64_t lane : lanes)
-                mix(lane);
-        }
-        for (; at < count; at += 8) {
-            std::uint64_t word = 0;
-            std::memcpy(&word, bytes + at, std::min<std::size_t>(8, count - at));
-            mix(word);
-        }
-    };
-    mix_all(key, key_bytes);
-    mix_all(value, value_bytes);
-    return hash;
 }
 
 std::string partition_folder(std::uint32_t topic_id, std::uint16_t partition) {
@@ -441,27 +323,34 @@ void LogFollower::add_journaled(const Image& image, std::vector<SeenRecord>& fou
     if (!records_.empty() && records_.rbegin()->first > end.sequence)
         end = {records_.rbegin()->first, records_.rbegin()->second.leader_epoch};
     while (const JournalView::Entry* next = journal.find(*key, cut_id, end.sequence + 1)) {
-        if (next->previous_epoch != end.leader_epoch) return;
-        end = {next->record.sequence, next->record.leader_epoch};
-        journaled_from_ = std::min(journaled_from_, end.sequence);
-        records_.emplace_hint(records_.end(), end.sequence, next->record);
-        found.push_back(next->record);
-        if (on_value_) on_value_(next->record, next->value);
+        const ParsedRecord& parsed = next->record;
+        if (next->previous_epoch != end.leader_epoch || parsed.head.sequence != end.sequence + 1)
+            return;
+        end = {parsed.last(), parsed.head.leader_epoch};
+        journaled_from_ = std::min(journaled_from_, parsed.head.sequence);
+        for (const SeenRecord& record : parsed.messages())
+            add_new(record, parsed.value, found);
     }
 }
 
 void LogFollower::add_stored(const ParsedRecord& parsed, std::vector<SeenRecord>& found) {
-    const SeenRecord& record = parsed.record;
-    const bool was_journaled =
-        record.sequence >= journaled_from_ && records_.contains(record.sequence);
-    if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
-    if (was_journaled) {
-        records_[record.sequence] = record;
-        return;
+    for (const SeenRecord& record : parsed.messages()) {
+        const bool was_journaled =
+            record.sequence >= journaled_from_ && records_.contains(record.sequence);
+        if (record.sequence >= journaled_from_) journaled_from_ = record.sequence + 1;
+        if (was_journaled) {
+            records_[record.sequence] = record;
+        } else {
+            add_new(record, parsed.value, found);
+        }
     }
+}
+
+void LogFollower::add_new(const SeenRecord& record, ByteSpan value,
+                          std::vector<SeenRecord>& found) {
     records_.emplace_hint(records_.end(), record.sequence, record);
     found.push_back(record);
-    if (on_value_) on_value_(record, parsed.value);
+    if (on_value_ && record.is_plain()) on_value_(record, value);
 }
 
 LogFollower::WindowEnd LogFollower::read_window(ByteSpan window, Segment& segment,
@@ -495,8 +384,8 @@ LogFollower::WindowEnd LogFollower::read_window(ByteSpan window, Segment& segmen
         if (len + 4 > window.size() - in) return WindowEnd::RECORD_CONTINUES;
         const std::optional<ParsedRecord> parsed = parse_seen_record(window.subspan(in));
         // A misdirected block may bring records of an earlier segment, which would outlive the repair of this one.
-        if (!parsed || parsed->record.sequence < segment.base_sequence) break;
-        if (parsed->record.sequence < end_sequence) add_stored(*parsed, found);
+        if (!parsed || parsed->head.sequence < segment.base_sequence) break;
+        if (parsed->head.sequence < end_sequence) add_stored(*parsed, found);
         in += parsed->size_bytes;
         // Only up to the last intact record: the zeros after it may be filled later.
         segment.offset = offset + in;

@@ -1,5 +1,5 @@
 // image_reader: a second, independent reader of segments, checkpoints and replica/state for the checkers. It shares no code with core/log.
-// Shape:  an Image is any view of a disk (durable, buffered) as names and bytes. A SeenRecord is one intact record found in
+// Shape:  an Image is any view of a disk (durable, buffered) as names and bytes. A SeenRecord is one message of an intact record in
 //         it. Digest: one number over key and value; payloads of the simulator are unique, so it stands for the bytes.
 //         Recovery may copy the last records of a segment to a new one; a segment counts up to its successor's first sequence.
 // Source: contract 7 (MMQS, record), design 6 (checker 1).
@@ -16,11 +16,12 @@
 #include <vector>
 
 #include "core/base/ids.h"
+#include "sim/image/seen_record.h"
 
 namespace mortar::sim {
 
 class JournalView;
-struct SeenRecord;
+
 // What retention has removed from each log, by sequence.
 using TrimmedRecords = std::map<PartitionKey, std::map<std::uint64_t, SeenRecord>>;
 
@@ -39,43 +40,6 @@ struct Image {
     const TrimmedRecords* trimmed = nullptr;
 };
 
-// Whose dead letter a record is: contract 7, MMDL, the last hop.
-struct SeenDeath {
-    std::uint32_t topic_id = 0;
-    std::uint16_t partition = 0;
-    std::uint64_t sequence = 0;
-    std::uint16_t group_id = 0;
-    auto operator<=>(const SeenDeath&) const = default;
-};
-
-struct SeenRecord {
-    std::uint64_t sequence = 0;
-    std::uint64_t producer_id = 0;
-    std::uint64_t producer_seq = 0;
-    std::uint32_t leader_epoch = 0;
-    std::uint64_t digest = 0;
-    bool is_published = true;  // by a PUB; else it is from Kafka, or the broker wrote it
-    std::optional<SeenDeath> death = {};
-    std::uint64_t timestamp_unix_ms = 0;
-    std::uint64_t first_timestamp_unix_ms = 0;  // that a dead letter or a replay has inherited
-    std::uint64_t headers_digest = 0;           // 0: no headers
-    std::optional<std::uint64_t> original_digest = {};  // of a replay without its envelope
-    bool is_from_kafka = false;                         // it has the mark of a batch
-
-    bool operator==(const SeenRecord&) const = default;
-};
-
-std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
-                             std::size_t value_bytes);
-
-struct ParsedRecord {
-    SeenRecord record;
-    std::span<const std::byte> value;
-    std::size_t size_bytes = 0;
-};
-// Nothing unless the bytes begin with an intact record.
-std::optional<ParsedRecord> parse_seen_record(std::span<const std::byte> bytes);
-
 struct SeenEnd {
     std::uint64_t sequence = 0;
     std::uint64_t leader_epoch = 0;
@@ -89,7 +53,7 @@ SeenEnd read_start_file(const Image& image, const std::string& path);
 // all, from a segment on, or what has changed.
 class LogFollower {
   public:
-    // Called for each record that advance finds. The value is borrowed.
+    // Called for each plain record that advance finds. The value is borrowed.
     using OnValue = std::function<void(const SeenRecord&, std::span<const std::byte> value)>;
     explicit LogFollower(std::string folder, OnValue on_value = {})
         : folder_(std::move(folder)), on_value_(std::move(on_value)) {}
@@ -119,6 +83,8 @@ class LogFollower {
     std::uint64_t forget_changed_segments(const Image& image);
     void add_trimmed(const Image& image, std::vector<SeenRecord>& found);
     void add_journaled(const Image& image, std::vector<SeenRecord>& found);
+    void add_new(const SeenRecord& record, std::span<const std::byte> value,
+                 std::vector<SeenRecord>& found);
     void add_stored(const ParsedRecord& parsed, std::vector<SeenRecord>& found);
     // The window begins at segment.offset, which moves past the records in it.
     WindowEnd read_window(std::span<const std::byte> window, Segment& segment,

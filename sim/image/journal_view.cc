@@ -126,11 +126,11 @@ void JournalView::add_round(File& file, std::uint64_t offset, std::vector<std::b
         std::uint32_t previous_epoch = reader.u32();
         (void)reader.bytes(sizeof(std::uint64_t) + sizeof(std::uint32_t));  // the last record
         ByteSpan records = reader.bytes(reader.u32());
-        while (const std::optional<ParsedRecord> parsed = parse_seen_record(records)) {
-            file.entries.try_emplace({log, cut_id, parsed->record.sequence},
-                                     Entry{parsed->record, previous_epoch, parsed->value, offset});
-            previous_epoch = parsed->record.leader_epoch;
+        while (std::optional<ParsedRecord> parsed = parse_seen_record(records)) {
             records = records.subspan(parsed->size_bytes);
+            const std::tuple place(log, cut_id, parsed->last());
+            const std::uint32_t before = std::exchange(previous_epoch, parsed->head.leader_epoch);
+            file.entries.try_emplace(place, Entry{std::move(*parsed), before, offset});
         }
     }
 }
@@ -138,8 +138,10 @@ void JournalView::add_round(File& file, std::uint64_t offset, std::vector<std::b
 const JournalView::Entry* JournalView::find(PartitionKey log, std::uint64_t cut_id,
                                             std::uint64_t sequence) const {
     for (const auto& [number, file] : files_) {
-        const auto found = file.entries.find({log, cut_id, sequence});
-        if (found == file.entries.end()) continue;
+        const auto found = file.entries.lower_bound({log, cut_id, sequence});
+        if (found == file.entries.end() || found->first > std::tuple(log, cut_id, UINT64_MAX) ||
+            found->second.record.head.sequence > sequence)
+            continue;
         const auto next = files_.find(number + 1);
         if (next == files_.end() || found->second.round_offset < next->second.previous_end)
             return &found->second;
@@ -177,7 +179,7 @@ void JournalView::salvage(ByteSpan sectors, const OnRecord& on_record) {
             add_round(file, at, {sections.begin(), sections.end()});
     }
     for (const auto& [place, entry] : file.entries)
-        on_record(std::get<PartitionKey>(place), entry.record, entry.value);
+        on_record(std::get<PartitionKey>(place), entry.record);
 }
 
 bool has_journal(const Image& image) {

@@ -15,9 +15,8 @@ namespace mortar::sim {
 class JournalView {
   public:
     struct Entry {
-        SeenRecord record;
+        ParsedRecord record;
         std::uint32_t previous_epoch = 0;
-        std::span<const std::byte> value;
         std::uint64_t round_offset = 0;
     };
 
@@ -25,14 +24,13 @@ class JournalView {
     void refresh(const Image& image);
     // The files are read again, past any corrupt round.
     void on_corrupted();
-    // Null unless a restart would find that record.
+    // Null unless a restart would find a record that covers the sequence.
     const Entry* find(PartitionKey log, std::uint64_t cut_id, std::uint64_t sequence) const;
     std::vector<PartitionKey> logs() const;
     // With records in a file whose head is corrupt, all of which a restart loses.
     std::set<PartitionKey> logs_after_corrupt_heads(const Image& image);
 
-    using OnRecord =
-        std::function<void(PartitionKey, const SeenRecord&, std::span<const std::byte> value)>;
+    using OnRecord = std::function<void(PartitionKey, const ParsedRecord&)>;
     // Visits the records of every intact round in these sectors, whatever the file's head says.
     static void salvage(std::span<const std::byte> sectors, const OnRecord& on_record);
 
@@ -45,6 +43,7 @@ class JournalView {
         std::uint64_t next_offset = 0;
         std::vector<std::vector<std::byte>> rounds;
         std::set<PartitionKey> logs;
+        // By log, cut id and last sequence.
         std::map<std::tuple<PartitionKey, std::uint64_t, std::uint64_t>, Entry> entries;
         bool has_holes = false;
         std::uint64_t alignment = 512;  // of rounds

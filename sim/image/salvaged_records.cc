@@ -38,7 +38,7 @@ void SalvagedRecords::add_appended(const Image& image, PartitionKey log, Sequenc
     constexpr std::uint64_t LOOK_BYTES = 32u << 10;
     if (image.journal != nullptr) {
         if (const auto* entry = image.journal->find(log, read_cut_id(image, log), sequence.value))
-            return add_record(log, entry->record, entry->value);
+            return add_record(log, entry->record);
     }
     const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
     std::string segment;
@@ -59,13 +59,15 @@ bool SalvagedRecords::contains(PartitionKey log, Sequence sequence, const Accept
     return std::any_of(first, end, [&](const auto& entry) { return accept(entry.second); });
 }
 
-void SalvagedRecords::add_record(PartitionKey log, const SeenRecord& record, ByteSpan value) {
-    if (contains(log, Sequence(record.sequence),
-                 [&](const SeenRecord& known) { return known == record; }))
-        return;
-    records_[log].emplace(record.sequence, record);
-    if (log.topic_id == LEDGER_TOPIC)
-        ledger_.push_back({record.leader_epoch, {value.begin(), value.end()}});
+void SalvagedRecords::add_record(PartitionKey log, const ParsedRecord& parsed) {
+    for (const SeenRecord& record : parsed.messages()) {
+        if (contains(log, Sequence(record.sequence),
+                     [&](const SeenRecord& known) { return known == record; }))
+            continue;
+        records_[log].emplace(record.sequence, record);
+        if (log.topic_id == LEDGER_TOPIC)
+            ledger_.push_back({record.leader_epoch, {parsed.value.begin(), parsed.value.end()}});
+    }
 }
 
 std::size_t SalvagedRecords::add_segment(PartitionKey log, ByteSpan bytes) {
@@ -82,7 +84,7 @@ std::size_t SalvagedRecords::add_segment(PartitionKey log, ByteSpan bytes) {
             at -= LEADING_ZEROS_MAX;
         } else if (const std::optional<ParsedRecord> parsed =
                        parse_seen_record(bytes.subspan(at))) {
-            add_record(log, parsed->record, parsed->value);
+            add_record(log, *parsed);
             end = at += parsed->size_bytes;
         } else {
             ++at;

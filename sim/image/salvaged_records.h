@@ -34,7 +34,7 @@ class SalvagedRecords {
         std::uint64_t end_offset = 0;  // of the last record
     };
 
-    void add_record(PartitionKey log, const SeenRecord& record, ByteSpan value);
+    void add_record(PartitionKey log, const ParsedRecord& parsed);
     std::size_t add_segment(PartitionKey log, ByteSpan bytes);
     void add_directory(const Image& image, const std::string& directory);
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "core/base/permissions.h"
-#include "sim/base/kafka_batch.h"
+#include "sim/image/kafka_batch.h"
 #include "sim/kafka/acl_model.h"
 #include "sim/kafka/modern_group.h"
 

@@ -104,7 +104,7 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     const auto api_key = static_cast<std::int16_t>(reader.u16());
     const int version = static_cast<std::int16_t>(reader.u16());
     Pending& pending =
-        connection.pending.emplace_back(Pending{reader.u32(), ++tick_, api_key, conn});
+        connection.pending.emplace_back(Pending{reader.u32(), ++tick_, api_key, conn, version});
     if (const std::uint16_t client_id_bytes = reader.u16(); client_id_bytes != UINT16_MAX)
         (void)reader.bytes(client_id_bytes);
     const ByteSpan body = reader.rest();
@@ -170,6 +170,9 @@ void KafkaTap::allow_limits(const Resources& resources) {
     for (const auto& resource : resources) {
         wire::Manage limits{wire::ManageAction::ALTER, UINT8_MAX};
         for (const auto& setting : resource.settings) {
+            if ((setting.name == "compression.type" && setting.value != "producer") ||
+                setting.value == "LogAppendTime")
+                rewriting_topics_.insert(resource.name);
             if (setting.name == "retention.ms")
                 limits.policy.max_age_ms = retention_limit_of(setting.value);
             if (setting.name == "retention.bytes")
@@ -323,7 +326,7 @@ std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
 }
 
 // A request in a session leaves out the partitions whose offsets have not changed.
-KafkaTap::FetchOffsets KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch& request) {
+KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch& request) {
     FetchOffsets& offsets = connections_[pending.conn].session_offsets;
     if (request.session_epoch <= 0) offsets.clear();
     for (const auto& topic : request.topics) {
@@ -333,7 +336,7 @@ KafkaTap::FetchOffsets KafkaTap::on_sent(Pending& pending, const kafka_wire::Fet
                 offsets.erase({topic.name, partition.index});
         }
     }
-    return offsets;
+    return {offsets, pending.version};
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -369,8 +372,12 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
         }
         if (stored->base_offset < 0) return false;
         acked_records_ += each.batch.count();
-        if (const auto log = log_of(each.topic, each.partition))
-            on_batch_ok(ticks, *log, each.batch, stored->base_offset);
+        const auto log = log_of(each.topic, each.partition);
+        if (!log) continue;
+        on_batch_ok(ticks, *log, each.batch, stored->base_offset);
+        if (each.batch.needs_correction || rewriting_topics_.contains(each.topic)) continue;
+        tell_kafka(
+            [&](KafkaChecker& checker) { checker.on_verbatim_batch(*log, stored->base_offset); });
     }
     return true;
 }
@@ -392,13 +399,13 @@ void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire:
     }
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const FetchOffsets& offsets,
+bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
                            const kafka_wire::Fetch::Response& response) {
     for (const auto& topic : response.topics) {
         for (const kafka_wire::Fetch::Fetched& result : topic.partitions) {
-            const auto asked = offsets.find({topic.name, result.index});
+            const auto asked = sent.offsets.find({topic.name, result.index});
             const std::optional<PartitionKey> log = log_of(topic.name, result.index);
-            if (asked == offsets.end() || !log) continue;
+            if (asked == sent.offsets.end() || !log) continue;
             if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
                 tell_kafka([&](KafkaChecker& checker) {
                     checker.on_out_of_range(ticks, *log, asked->second);
@@ -407,10 +414,21 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const FetchOffsets& offsets,
             if (result.error != kafka_wire::NO_ERROR) continue;
             auto batches = kafka_wire::decode_batches(result.batches);
             if (!batches || result.high_watermark < 0) return false;
-            KafkaFetched fetched{*log, asked->second, result.high_watermark,
-                                 result.last_stable_offset};
-            for (kafka_wire::Batch& batch : *batches)
-                std::ranges::move(batch.records, std::back_inserter(fetched.records));
+            KafkaFetched fetched{*log,
+                                 asked->second,
+                                 result.high_watermark,
+                                 result.last_stable_offset,
+                                 sent.version,
+                                 {},
+                                 std::move(*batches)};
+            for (kafka_wire::Batch& batch : fetched.batches) {
+                // No client of a run can make a gap.
+                if (batch.records.empty() || batch.records.front().offset != batch.base_offset ||
+                    batch.records.back().offset + 1 != batch.end_offset)
+                    return false;
+                std::ranges::move(std::exchange(batch.records, {}),
+                                  std::back_inserter(fetched.records));
+            }
             const Sequence last(static_cast<std::uint64_t>(result.high_watermark));
             tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
             tell_kafka([&](KafkaChecker& checker) { checker.on_fetched(ticks, fetched); });

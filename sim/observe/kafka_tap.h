@@ -31,6 +31,7 @@ class KafkaTap {
         std::uint64_t tick = 0;
         std::int16_t api_key = 0;
         ConnId conn = 0;
+        int version = 0;
         bool may_stay_unanswered = false;
         OnResponse on_response = nullptr;
     };
@@ -42,6 +43,10 @@ class KafkaTap {
         bool awaits_bare_token = false;  // after SaslHandshake 0
         std::deque<Pending> pending;
         FetchOffsets session_offsets;  // of its last fetch session
+    };
+    struct SentFetch {
+        FetchOffsets offsets;
+        int version = 0;
     };
     struct SentBatch {
         std::string topic;
@@ -79,7 +84,7 @@ class KafkaTap {
     kafka_wire::DeleteTopics on_sent(Pending& pending, const kafka_wire::DeleteTopics& request);
     kafka_wire::DeleteGroups on_sent(Pending& pending, const kafka_wire::DeleteGroups& request);
     kafka_wire::OffsetDelete on_sent(Pending& pending, const kafka_wire::OffsetDelete& request);
-    FetchOffsets on_sent(Pending& pending, const kafka_wire::Fetch& request);
+    SentFetch on_sent(Pending& pending, const kafka_wire::Fetch& request);
     template <class Request>
     Request on_sent(Pending&, const Request& request) {
         return request;
@@ -88,7 +93,7 @@ class KafkaTap {
     // Each returns false if the response does not fit its request.
     bool on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
                      const kafka_wire::Produce::Response& response);
-    bool on_answered(KafkaTicks ticks, const FetchOffsets& offsets,
+    bool on_answered(KafkaTicks ticks, const SentFetch& sent,
                      const kafka_wire::Fetch::Response& response);
     bool on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& request,
                      const kafka_wire::ListOffsets::Response& response);
@@ -130,6 +135,7 @@ class KafkaTap {
         std::uint64_t since = 0;
     };
     std::map<std::string, TopicName> deleted_topics_;
+    std::set<std::string> rewriting_topics_;  // a setting was sent that changes their batches
     std::uint64_t asked_at_ = 0;  // the tick of the request whose response is being read
     std::uint64_t tick_ = 0;
     std::uint64_t acked_records_ = 0;

@@ -85,6 +85,7 @@ class Run {
             make_model_checker(state_.brokers, state_.params, state_.view, state_.violations));
         add_disk_checker(make_block_checker(state_.params, state_.violations));
         add_disk_checker(make_order_checker(state_.view, state_.violations));
+        add_disk_checker(make_format_checker(state_.violations));
         if (!state_.is_cluster()) return;
         add_disk_checker(make_mark_checker(state_.violations));
         add_disk_checker(make_corruption_checker(state_.violations));

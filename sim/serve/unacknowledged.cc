@@ -174,7 +174,7 @@ class UnacknowledgedFinder : public KafkaChecker {
         return fmt::format("{}s {} to {}", head, span.first - shift, span.last - shift);
     }
 
-    // Puts the event where the record was sent. That is unknown for a compressed one, which stays where its leader first wrote it.
+    // Puts the event where the record was sent, or else where its leader first wrote it.
     void place(TraceEvent& event, const Log& log, const SeenRecord& record) const {
         const auto election = elections_.find(record.leader_epoch);
         if (election == elections_.end()) return;

@@ -48,6 +48,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     };
     checkers = make_checkers(view, violations);
     checkers.push_back(std::make_unique<RetentionChecker>(view, world, violations));
+    checkers.push_back(make_boundary_checker(violations));
     checkers.push_back(make_admin_checker(brokers, view, violations));
     auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
     removals = removal.get();
@@ -58,6 +59,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(make_kafka_fetch_checker(view, violations));
     checkers.push_back(make_kafka_offset_checker(view, violations));
     checkers.push_back(make_kafka_generation_checker(violations));
+    checkers.push_back(make_kafka_bytes_checker(view, violations));
     checkers.push_back(make_kafka_hold_checker(view, violations));
 }
 

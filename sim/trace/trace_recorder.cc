@@ -397,8 +397,12 @@ void TraceRecorder::read_records(ByteSpan records, LogSpan& span) {
         const Result<Record> record = parse_record(records);
         if (!record.ok()) return;
         if (span.first == 0) span.first = record->sequence.value;
-        span.last = record->sequence.value;
-        learn(span.log, record->producer_id.value, record->producer_seq.value, span.last);
+        span.last = record->last().value;
+        // Only native messages are followed.
+        const std::uint64_t count = record->kind == RecordKind::NATIVE_BATCH ? record->span : 1;
+        for (std::uint64_t i = 0; i < count; ++i)
+            learn(span.log, record->producer_id.value, record->producer_seq.value + i,
+                  record->sequence.value + i);
         if (record->kind == RecordKind::LEDGER) read_ledger(*record, span.log);
         records = records.subspan(record_bytes(*record));
     }

@@ -32,6 +32,7 @@ class KafkaConnection {
     void use_newest_versions() { uses_newest_ = true; }
     // Without any, it keeps to the versions that name topics.
     kafka_wire::TopicIds& topic_ids() { return topic_ids_; }
+    std::int16_t version_of(kafka_wire::Api api);
 
     template <class Request>
     Result<void> send(Fiber& fiber, Request request) {
@@ -59,7 +60,6 @@ class KafkaConnection {
     Result<ByteVector> read_body(Fiber& fiber, MonoTime deadline);
 
   private:
-    std::int16_t version_of(kafka_wire::Api api);
     kafka_wire::Encoding encoding_of(kafka_wire::Api api) {
         return api.encoding(version_of(api), topic_ids_);
     }

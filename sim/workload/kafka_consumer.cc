@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "sim/base/kafka_topic_messages.h"
 #include "sim/checkers/kafka_checkers.h"
 #include "sim/workload/kafka_episode.h"
 #include "sim/workload/workload.h"
@@ -221,6 +222,8 @@ class KafkaConsumer final : public KafkaEpisode {
                 }
                 positions_[partition] = record.offset + 1;
                 consumed = std::max(consumed, record.offset + 1);
+                // Its next fetch and its next commit then fall inside the batch.
+                if (splits_batches_ && faults_on() && rng_.one_in(24)) return {};
             }
         }
         return {};
@@ -263,7 +266,26 @@ class KafkaConsumer final : public KafkaEpisode {
         return {};
     }
 
+    // The checkers judge the responses.
+    Result<void> reread_the_start(Fiber& fiber) {
+        constexpr std::uint64_t BY_PURGES = 4;
+        const auto [partition, offset] =
+            *std::next(committed_.begin(), rng_.between(0, std::ssize(committed_) - 1));
+        const auto& [topic, index] = partition;
+        if (state_.params["retention"] == BY_PURGES && topic == KAFKA_TOPIC && offset > 1)
+            MORTAR_TRY(
+                leader_.call(fiber, kafka_wire::DeleteRecords{{{topic, {{index, offset - 1}}}}}));
+        const std::int64_t start =
+            MORTAR_TRY(list_offset(fiber, partition, kafka_wire::EARLIEST_TIME));
+        kafka_wire::Fetch request{.bytes_max = 1'000};
+        kafka_wire::add_partition(request.topics, topic, {index, start, request.bytes_max});
+        MORTAR_TRY(leader_.call(fiber, std::move(request)));
+        return {};
+    }
+
     Result<void> misbehave(Fiber& fiber) {
+        if (splits_batches_ && !committed_.empty() && rng_.one_in(8))
+            MORTAR_TRY(reread_the_start(fiber));
         if (rng_.one_in(6)) MORTAR_TRY(fetch_all_offsets(fiber));
         if (rng_.one_in(8)) {
             const KafkaPartition& partition = partitions_[rng_.below(partitions_.size())];
@@ -300,6 +322,7 @@ class KafkaConsumer final : public KafkaEpisode {
         return {};
     }
 
+    const bool splits_batches_ = state_.params["kafka_batches"] != 0;
     KafkaConnection coordinator_{node_, rng_};
     kafka_wire::Membership member_{GROUP};
     bool is_member_ = false;  // as far as it knows

@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "core/client/admin.h"
+#include "sim/base/format_plan.h"
 #include "sim/workload/kafka_episode.h"
 #include "sim/workload/kafka_sender.h"
 
@@ -24,7 +25,7 @@ class KafkaProducer final : public KafkaEpisode {
 
     Result<void> run(Fiber& fiber) override {
         if (is_first_) {
-            MORTAR_TRY(raise_format(fiber));
+            MORTAR_TRY(await_format(fiber));
             progress_->has_format = true;
         }
         while (!progress_->has_format)
@@ -37,6 +38,18 @@ class KafkaProducer final : public KafkaEpisode {
         disconnect();
         --progress_->producing_count;
         return {};
+    }
+
+    // If the run goes from format 3 to 4, the operator does that later, while batches are in flight.
+    Result<void> await_format(Fiber& fiber) {
+        const auto serves_kafka = [](const auto& broker) {
+            return broker->is_ready() && broker->broker()->catalog().features().kafka;
+        };
+        while (format_plan(state_.params).is_raised_later() && faults_on()) {
+            if (std::ranges::any_of(state_.brokers, serves_kafka)) return {};
+            MORTAR_TRY(sleep(fiber, milliseconds(100)));
+        }
+        return raise_format(fiber);
     }
 
     // True when the faults are over and all batches are done.
@@ -101,7 +114,14 @@ class KafkaProducer final : public KafkaEpisode {
         std::vector<kafka_wire::Record> records;
         for (; count > 0; --count)
             records.push_back(draw_record(value_bytes_max));
-        sender_.enqueue(partitions_[partition], std::move(records));
+        sender_.enqueue(partitions_[partition], std::move(records), draw_codec());
+    }
+
+    kafka_wire::Codec draw_codec() {
+        if (state_.params["kafka_batches"] == 0 || rng_.one_in(3)) return kafka_wire::Codec::NONE;
+        const bool has_zstd =
+            leader_.version_of(kafka_wire::Produce::API) >= kafka_wire::PRODUCE_VERSION_OF_ZSTD;
+        return static_cast<kafka_wire::Codec>(rng_.between(1, has_zstd ? 4 : 3));
     }
 
     kafka_wire::Record draw_record(std::size_t value_bytes_max) {

@@ -20,10 +20,12 @@ kafka_wire::Produce::Stored produce_result_of(const kafka_wire::Produce::Respons
 
 }  // namespace
 
-void KafkaSender::enqueue(const Partition& partition, std::vector<kafka_wire::Record> records) {
+void KafkaSender::enqueue(const Partition& partition, std::vector<kafka_wire::Record> records,
+                          kafka_wire::Codec codec) {
     MORTAR_ASSERT(!needs_id());
     Queue& queue = queues_[partition];
-    queue.batches.push_back(std::make_shared<Queued>(Queued{{.records = std::move(records)}}));
+    queue.batches.push_back(
+        std::make_shared<Queued>(Queued{{.records = std::move(records), .codec = codec}}));
     number(queue, queue.batches.back()->batch);
 }
 

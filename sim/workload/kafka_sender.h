@@ -6,8 +6,8 @@
 #include <map>
 #include <memory>
 
-#include "sim/base/kafka_batch.h"
 #include "sim/base/kafka_messages.h"
+#include "sim/image/kafka_batch.h"
 
 namespace mortar::sim {
 
@@ -34,7 +34,8 @@ class KafkaSender {
     bool needs_id() const { return settings_.is_idempotent && producer_id_ < 0; }
     void set_id(std::int64_t producer_id) { producer_id_ = producer_id; }
 
-    void enqueue(const Partition& partition, std::vector<kafka_wire::Record> records);
+    void enqueue(const Partition& partition, std::vector<kafka_wire::Record> records,
+                 kafka_wire::Codec codec = kafka_wire::Codec::NONE);
     std::size_t queued_count(const Partition& partition) const;
     bool is_idle() const;
 

@@ -171,7 +171,7 @@ report "the model of delivery shares no code with the broker" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
 report "the simulator has its own Kafka messages and model" < <(
-    grep -rnE '#[[:space:]]*include[[:space:]]*"core/kafka/' sim/base sim/checkers sim/kafka sim/observe sim/workload)
+    grep -rnE '#[[:space:]]*include[[:space:]]*"core/(kafka|batch)/' sim/base sim/checkers sim/image sim/kafka sim/observe sim/workload)
 # Two programs are made of it: sim, and realsim, which tests real brokers with its clients and checkers.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046

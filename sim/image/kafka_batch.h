@@ -1,10 +1,13 @@
 // kafka_batch: Kafka's record batch (magic 2), as simulated clients write it and as the checkers read it.
-// Shape:  the records of a compressed batch are not decoded; only their count is known.
 #pragma once
 
-#include "sim/base/kafka_coder.h"
+#include <string>
+#include <vector>
+#include "sim/image/kafka_codecs.h"
 
 namespace mortar::sim::kafka_wire {
+
+using NullableString = std::optional<std::string>;
 
 struct Record {
     NullableString key = {};
@@ -15,11 +18,13 @@ struct Record {
     bool has_append_time = false;  // the broker has replaced the producer's timestamp
 
     bool operator==(const Record&) const = default;
-    // Of key and value, as SeenRecord has it: null counts as empty.
+    // Of key and value, as SeenRecord has it: null counts as empty, and a long key is shortened.
     std::uint64_t digest() const;
     // Of everything but the offset.
     std::uint64_t whole_digest() const;
-    // As SeenRecord has it; nothing if native headers cannot express them.
+    // As SeenRecord has it: without the headers that a native message cannot have.
+    std::uint64_t native_headers_digest() const;
+    // The same; nothing unless all are plain text.
     std::optional<std::uint64_t> headers_digest() const;
 };
 
@@ -28,10 +33,16 @@ struct Batch {
     std::int16_t producer_epoch = -1;
     std::int32_t base_sequence = -1;
     std::vector<Record> records = {};
-    std::size_t compressed_count = 0;  // of the records that are not decoded
-    std::int32_t leader_epoch = -1;    // of a fetched batch
+    Codec codec = Codec::NONE;
 
-    std::size_t count() const { return records.size() + compressed_count; }
+    // These are only of a decoded batch.
+    std::int32_t leader_epoch = -1;
+    std::int64_t base_offset = 0;
+    std::int64_t end_offset = 0;    // by its header, even if it lacks records
+    std::uint32_t checksum = 0;     // stands for all that a broker stores of it
+    bool needs_correction = false;  // if it is produced: its offsets or its latest time are wrong
+
+    std::size_t count() const { return records.size(); }
     // What the log holds as producer_id and producer_seq of the record with this index.
     ProducerId stored_id() const;
     ProducerSeq stored_seq(std::size_t index) const;
@@ -41,6 +52,8 @@ inline constexpr int PRODUCER_EPOCH_SHIFT = 48;  // in a stored producer_seq
 
 // The batch has at least one record.
 ByteVector encode_batch(const Batch& batch);
+// From its checksum on, as a log stores it.
+std::optional<Batch> decode_stored_batch(ByteSpan bytes, std::uint64_t base_offset);
 // Ignores a last batch that is cut off, as Fetch allows. Nothing if one is malformed or has a wrong checksum.
 std::optional<std::vector<Batch>> decode_batches(ByteSpan bytes);
 

@@ -1,9 +1,11 @@
-#include "sim/base/kafka_batch.h"
+#include "sim/image/kafka_batch.h"
 
 #include <algorithm>
 
 #include "core/base/hash.h"
-#include "sim/image/image_reader.h"
+#include "core/wire/headers.h"
+#include "core/wire/messages.h"
+#include "sim/image/seen_record.h"
 
 namespace mortar::sim::kafka_wire {
 namespace {
@@ -80,37 +82,32 @@ std::optional<Record> decode_record(ByteSpan body, std::uint64_t base_offset,
     return record;
 }
 
-// body: what follows the length.
-std::optional<Batch> decode_batch(ByteSpan body, std::uint64_t base_offset) {
-    ByteReader reader(body);
-    const auto leader_epoch = static_cast<std::int32_t>(reader.u32());
-    if (reader.u8() != BATCH_MAGIC) return std::nullopt;
-    const std::uint32_t checksum = reader.u32();
-    if (checksum != crc32c(body.last(reader.remaining()))) return std::nullopt;
-    const std::uint16_t attributes = reader.u16();
-    const std::uint32_t last_offset_delta = reader.u32();
-    const std::uint64_t base_time = reader.u64();
-    const auto max_time = static_cast<std::int64_t>(reader.u64());
-    Batch batch{.leader_epoch = leader_epoch};
-    batch.producer_id = static_cast<std::int64_t>(reader.u64());
-    batch.producer_epoch = static_cast<std::int16_t>(reader.u16());
-    batch.base_sequence = static_cast<std::int32_t>(reader.u32());
-    const std::uint32_t count = reader.u32();
-    if (reader.failed() || count == 0 || count - 1 != last_offset_delta) return std::nullopt;
-    if ((attributes & COMPRESSION_BITS) != 0) {
-        batch.compressed_count = count;
-        return batch;
+bool decode_records(ByteSpan bytes, std::uint64_t base_time, Batch& batch) {
+    std::optional<ByteVector> plain;
+    if (batch.codec != Codec::NONE) {
+        plain = decompress(batch.codec, bytes);
+        if (!plain) return false;
+        bytes = *plain;
     }
-    while (batch.records.size() < count) {
+    for (ByteReader reader(bytes); !reader.finished();) {
         const auto size = static_cast<std::size_t>(read_signed(reader));
-        std::optional<Record> record = decode_record(reader.bytes(size), base_offset, base_time);
-        if (!record) return std::nullopt;
-        record->has_append_time = (attributes & LOG_APPEND_TIME_BIT) != 0;
-        if (record->has_append_time) record->timestamp_unix_ms = max_time;
+        std::optional<Record> record = decode_record(
+            reader.bytes(size), static_cast<std::uint64_t>(batch.base_offset), base_time);
+        if (!record) return false;
         batch.records.push_back(std::move(*record));
     }
-    if (!reader.finished()) return std::nullopt;
-    return batch;
+    return true;
+}
+
+bool fits_its_header(const Batch& batch, std::int64_t max_time) {
+    std::int64_t latest = -1;
+    std::uint64_t index = 0;
+    for (const Record& record : batch.records) {
+        if (static_cast<std::uint64_t>(record.offset) != index++ || record.has_append_time)
+            return false;
+        latest = std::max(latest, record.timestamp_unix_ms);
+    }
+    return latest == max_time && batch.end_offset == std::ssize(batch.records);
 }
 
 ByteSpan bytes_or_empty(const NullableString& text) {
@@ -120,7 +117,14 @@ ByteSpan bytes_or_empty(const NullableString& text) {
 }  // namespace
 
 std::uint64_t Record::digest() const {
-    const ByteSpan key_bytes = bytes_or_empty(key);
+    ByteSpan key_bytes = bytes_or_empty(key);
+    ByteVector shortened;
+    if (key_bytes.size() > UINT8_MAX) {
+        const Sha256Digest hash = sha256(key_bytes);
+        ByteWriter(shortened).bytes(key_bytes.first(UINT8_MAX - hash.size()));
+        ByteWriter(shortened).bytes(hash);
+        key_bytes = shortened;
+    }
     const ByteSpan value_bytes = bytes_or_empty(value);
     return payload_digest(key_bytes.data(), key_bytes.size(), value_bytes.data(),
                           value_bytes.size());
@@ -131,22 +135,26 @@ std::uint64_t Record::whole_digest() const {
     return payload_digest(nullptr, 0, body.data(), body.size());
 }
 
-std::optional<std::uint64_t> Record::headers_digest() const {
-    if (headers.empty()) return 0;
+std::uint64_t Record::native_headers_digest() const {
     ByteVector native;
-    ByteWriter writer(native);
+    for (const auto& [name, text] : headers) {
+        const wire::Header header{name, text.value_or("")};
+        const Result<ByteVector> encoded = wire::encode_headers({&header, 1}, 0);
+        if (encoded.ok() && native.size() + encoded->size() <= wire::MAX_HEADERS_LEN)
+            ByteWriter(native).bytes(*encoded);
+    }
+    return native.empty() ? 0 : payload_digest(nullptr, 0, native.data(), native.size());
+}
+
+std::optional<std::uint64_t> Record::headers_digest() const {
     for (const auto& [name, text] : headers) {
         const bool is_plain =
             std::ranges::all_of(name, [](char each) { return each >= ' ' && each <= '~'; });
         if (!is_plain || name.empty() || name.size() > UINT8_MAX || !text ||
             text->size() > UINT16_MAX)
             return std::nullopt;
-        writer.u8(static_cast<std::uint8_t>(name.size()));
-        writer.bytes(as_byte_span(name));
-        writer.u16(static_cast<std::uint16_t>(text->size()));
-        writer.bytes(as_byte_span(*text));
     }
-    return payload_digest(nullptr, 0, native.data(), native.size());
+    return native_headers_digest();
 }
 
 ProducerId Batch::stored_id() const {
@@ -164,7 +172,7 @@ ByteVector encode_batch(const Batch& batch) {
     const auto latest = std::ranges::max_element(batch.records, {}, &Record::timestamp_unix_ms);
     ByteVector checked;
     ByteWriter body(checked);
-    body.u16(0);
+    body.u16(static_cast<std::uint16_t>(batch.codec));
     body.u32(static_cast<std::uint32_t>(batch.records.size() - 1));
     body.u64(static_cast<std::uint64_t>(first.timestamp_unix_ms));
     body.u64(static_cast<std::uint64_t>(latest->timestamp_unix_ms));
@@ -172,13 +180,16 @@ ByteVector encode_batch(const Batch& batch) {
     body.u16(static_cast<std::uint16_t>(batch.producer_epoch));
     body.u32(static_cast<std::uint32_t>(batch.base_sequence));
     body.u32(static_cast<std::uint32_t>(batch.records.size()));
+    ByteVector plain;
+    ByteWriter records(plain);
     std::int64_t index = 0;
     for (const Record& record : batch.records) {
         const ByteVector encoded =
             record_body(record, record.timestamp_unix_ms - first.timestamp_unix_ms, index++);
-        write_signed(body, std::ssize(encoded));
-        body.bytes(encoded);
+        write_signed(records, std::ssize(encoded));
+        records.bytes(encoded);
     }
+    body.bytes(compress(batch.codec, plain));
     constexpr std::size_t UNCHECKED_BYTES = 9;  // leader epoch, magic and checksum
     ByteVector bytes;
     ByteWriter writer(bytes);
@@ -191,15 +202,42 @@ ByteVector encode_batch(const Batch& batch) {
     return bytes;
 }
 
+std::optional<Batch> decode_stored_batch(ByteSpan bytes, std::uint64_t base_offset) {
+    ByteReader reader(bytes);
+    Batch batch{.base_offset = static_cast<std::int64_t>(base_offset), .checksum = reader.u32()};
+    if (batch.checksum != crc32c(bytes.last(reader.remaining()))) return std::nullopt;
+    const std::uint16_t attributes = reader.u16();
+    batch.codec = static_cast<Codec>(attributes & COMPRESSION_BITS);
+    batch.end_offset = static_cast<std::int64_t>(base_offset + reader.u32() + 1);
+    const std::uint64_t base_time = reader.u64();
+    const auto max_time = static_cast<std::int64_t>(reader.u64());
+    batch.producer_id = static_cast<std::int64_t>(reader.u64());
+    batch.producer_epoch = static_cast<std::int16_t>(reader.u16());
+    batch.base_sequence = static_cast<std::int32_t>(reader.u32());
+    const std::uint32_t count = reader.u32();
+    if (reader.failed() || !decode_records(reader.rest(), base_time, batch) ||
+        batch.count() != count)
+        return std::nullopt;
+    for (Record& record : batch.records) {
+        record.has_append_time = (attributes & LOG_APPEND_TIME_BIT) != 0;
+        if (record.has_append_time) record.timestamp_unix_ms = max_time;
+    }
+    batch.needs_correction = !fits_its_header(batch, max_time);
+    return batch;
+}
+
 std::optional<std::vector<Batch>> decode_batches(ByteSpan bytes) {
     std::vector<Batch> batches;
     ByteReader reader(bytes);
     while (reader.remaining() >= BATCH_PREFIX_BYTES) {
         const std::uint64_t base_offset = reader.u64();
-        const ByteSpan body = reader.bytes(reader.u32());
+        ByteReader body(reader.bytes(reader.u32()));
         if (reader.failed()) break;
-        std::optional<Batch> batch = decode_batch(body, base_offset);
+        const auto leader_epoch = static_cast<std::int32_t>(body.u32());
+        if (body.u8() != BATCH_MAGIC) return std::nullopt;
+        std::optional<Batch> batch = decode_stored_batch(body.rest(), base_offset);
         if (!batch) return std::nullopt;
+        batch->leader_epoch = leader_epoch;
         batches.push_back(std::move(*batch));
     }
     return batches;

@@ -1,0 +1,92 @@
+// 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these.
+// The batch's checksum stands for the bytes. Checker 85 knows the topics' settings, and judges the batches that they change.
+#include <unordered_set>
+
+#include "core/base/assert.h"
+#include "sim/checkers/kafka_checkers.h"
+
+namespace mortar::sim {
+namespace {
+
+class KafkaBytesKept final : public KafkaChecker {
+  public:
+    KafkaBytesKept(const WorldView& world, Violations& violations)
+        : KafkaChecker(KAFKA_BYTES_CHECKER, violations), world_(world) {}
+
+    void on_batch_sent(const kafka_wire::Batch& batch) override { sent_.insert(batch.checksum); }
+    void on_verbatim_batch(PartitionKey log, std::int64_t base_offset) override {
+        acknowledged_[log].push_back(static_cast<std::uint64_t>(base_offset) + 1);
+    }
+
+    void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
+        const bool reads_zstd = fetched.version >= kafka_wire::FETCH_VERSION_OF_ZSTD;
+        for (const kafka_wire::Batch& batch : fetched.batches) {
+            judge(reads_zstd || batch.codec != kafka_wire::Codec::ZSTD,
+                  "a Fetch below version 10 gets no Zstandard",
+                  [&] { return seen_at_offset(fetched.log, batch.base_offset, "has that codec"); });
+            fetched_[fetched.log].push_back({static_cast<std::uint64_t>(batch.base_offset) + 1,
+                                             world_.trimmed_through(fetched.log).value,
+                                             batch.checksum, reads_zstd});
+        }
+    }
+
+    // Checker 70 reports a record that the view lacks.
+    void on_log_view(PartitionKey key, const std::map<std::uint64_t, SeenRecord>& log,
+                     const std::vector<SeenRecord>&) override {
+        const auto find_batched = [&log](std::uint64_t sequence) -> const SeenRecord* {
+            const auto found = log.find(sequence);
+            const bool is_batched =
+                found != log.end() && found->second.is_from_kafka && !found->second.is_plain();
+            return is_batched ? &found->second : nullptr;
+        };
+        for (const std::uint64_t sequence : std::exchange(acknowledged_[key], {})) {
+            if (const SeenRecord* stored = find_batched(sequence))
+                expect(sent_.contains(stored->span.kafka_checksum),
+                       "a batch is stored as it was sent", key, *stored);
+        }
+        for (const FetchedBatch& batch : std::exchange(fetched_[key], {})) {
+            if (const SeenRecord* stored = find_batched(batch.sequence))
+                judge_fetched(key, batch, *stored);
+        }
+    }
+
+  private:
+    struct FetchedBatch {
+        std::uint64_t sequence = 0;  // the first one
+        std::uint64_t trimmed = 0;   // at the time of the response
+        std::uint32_t checksum = 0;
+        bool reads_zstd = false;
+    };
+
+    void judge_fetched(PartitionKey log, const FetchedBatch& batch, const SeenRecord& stored) {
+        const bool is_partly_removed = stored.span.first <= batch.trimmed;
+        const bool is_unreadable = stored.span.is_zstd && !batch.reads_zstd;
+        MORTAR_SOMETIMES(is_partly_removed && batch.sequence > stored.span.first,
+                         "batch checker: the rest of a trimmed batch is fetched");
+        MORTAR_SOMETIMES(is_unreadable, "batch checker: an old Fetch meets Zstandard");
+        if (is_partly_removed || is_unreadable) return;
+        expect(batch.sequence == stored.span.first && batch.checksum == stored.span.kafka_checksum,
+               "a batch is fetched as it is stored", log, stored);
+    }
+
+    void expect(bool holds, const char* promise, PartitionKey log, const SeenRecord& stored) {
+        judge(holds, promise, [&] {
+            return seen_at_offset(log, kafka_offset_of(stored), "is in a batch with other bytes");
+        });
+    }
+
+    const WorldView& world_;
+    std::unordered_set<std::uint32_t> sent_;
+    // Since the last view of each log.
+    std::map<PartitionKey, std::vector<std::uint64_t>> acknowledged_;
+    std::map<PartitionKey, std::vector<FetchedBatch>> fetched_;
+};
+
+}  // namespace
+
+std::unique_ptr<KafkaChecker> make_kafka_bytes_checker(const WorldView& world,
+                                                       Violations& violations) {
+    return std::make_unique<KafkaBytesKept>(world, violations);
+}
+
+}  // namespace mortar::sim

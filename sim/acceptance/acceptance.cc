@@ -10,15 +10,31 @@
 namespace mortar::sim {
 namespace {
 
-constexpr std::array ACCEPTANCE_TESTS = {
-    accept_age_limit,         accept_size_limit,       accept_group_holds,
-    accept_reader_holds,      accept_permissions,      accept_revocation,
-    accept_backup_holds,      accept_restore,          accept_deposed_leader,
-    accept_repaired_follower, accept_unreadable_files, accept_election_rules,
-    accept_failed_operations, accept_second_faults,    accept_deduplication,
-    accept_full_disks,        accept_lasting_faults,   accept_overload,
-    accept_lost_partition,    accept_kafka_groups,     accept_corrupt_offsets,
-    accept_running_clients,   accept_directory_parts,  accept_bad_blocks};
+constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,
+                                         accept_size_limit,
+                                         accept_group_holds,
+                                         accept_reader_holds,
+                                         accept_permissions,
+                                         accept_revocation,
+                                         accept_backup_holds,
+                                         accept_restore,
+                                         accept_deposed_leader,
+                                         accept_repaired_follower,
+                                         accept_unreadable_files,
+                                         accept_election_rules,
+                                         accept_failed_operations,
+                                         accept_second_faults,
+                                         accept_deduplication,
+                                         accept_full_disks,
+                                         accept_lasting_faults,
+                                         accept_overload,
+                                         accept_lost_partition,
+                                         accept_kafka_groups,
+                                         accept_corrupt_offsets,
+                                         accept_running_clients,
+                                         accept_directory_parts,
+                                         accept_bad_blocks,
+                                         accept_batches};
 
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
@@ -43,11 +59,12 @@ Params quiet_params(const Params& of_run) {
 // What a test needs, whatever the run has drawn.
 Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
     std::map<std::string, std::uint64_t> pins(of_run.all().begin(), of_run.all().end());
-    if (test == accept_kafka_groups || test == accept_corrupt_offsets) {
+    if (test == accept_kafka_groups || test == accept_corrupt_offsets || test == accept_batches) {
         pins["kafka"] = 1;
         pins["kafka_join_delay_ms"] = 0;
     }
     if (test == accept_corrupt_offsets) pins["nodes"] = 1;
+    if (test == accept_batches) pins["format"] = FORMAT_STARTS_AT_4;
     return {0, pins};
 }
 

@@ -27,12 +27,24 @@ Result<typename Request::Response> KafkaGroupClient::call(const Request& request
     return response;
 }
 
-Result<void> KafkaGroupClient::fetch(const std::string& topic, std::int64_t offset) {
+Result<std::int64_t> KafkaGroupClient::produce(const std::string& topic,
+                                               const kafka_wire::Batch& batch) {
+    const kafka_wire::Produce request{-1, 5'000, {{topic, {{0, kafka_wire::encode_batch(batch)}}}}};
+    const auto stored = MORTAR_TRY(call(request)).topics.at(0).partitions.at(0);
+    MORTAR_TRY(cluster_.expect(stored.error == kafka_wire::NO_ERROR,
+                               fmt::format("a batch is stored, but got error {}", stored.error)));
+    return stored.base_offset;
+}
+
+Result<std::vector<kafka_wire::Batch>> KafkaGroupClient::fetch(const std::string& topic,
+                                                               std::int64_t offset) {
     kafka_wire::Fetch request{.bytes_max = 1 << 20};
     kafka_wire::add_partition(request.topics, topic, {0, offset, request.bytes_max});
     const auto response = MORTAR_TRY(call(request));
-    return cluster_.expect(!response.topics.at(0).partitions.at(0).batches.empty(),
-                           "a Fetch returns records");
+    auto batches = kafka_wire::decode_batches(response.topics.at(0).partitions.at(0).batches)
+                       .value_or(std::vector<kafka_wire::Batch>());
+    MORTAR_TRY(cluster_.expect(!batches.empty(), "a Fetch returns records"));
+    return batches;
 }
 
 Result<kafka_wire::OffsetCommit::Committed> KafkaGroupClient::try_commit(const std::string& group,

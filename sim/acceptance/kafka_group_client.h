@@ -5,6 +5,7 @@
 
 #include "sim/base/kafka_group_messages.h"
 #include "sim/drill/drill_cluster.h"
+#include "sim/image/kafka_batch.h"
 #include "sim/workload/kafka_connection.h"
 
 namespace mortar::sim {
@@ -14,7 +15,9 @@ class KafkaGroupClient {
     explicit KafkaGroupClient(DrillCluster& cluster, std::string token = CLIENT_TOKEN);
 
     // These use partition 0.
-    Result<void> fetch(const std::string& topic, std::int64_t offset);
+    // Returns its base offset.
+    Result<std::int64_t> produce(const std::string& topic, const kafka_wire::Batch& batch);
+    Result<std::vector<kafka_wire::Batch>> fetch(const std::string& topic, std::int64_t offset);
     Result<kafka_wire::OffsetCommit::Committed> try_commit(const std::string& group,
                                                            const std::string& topic,
                                                            std::int64_t offset);

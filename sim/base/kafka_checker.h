@@ -32,6 +32,7 @@ struct KafkaFetched {
     std::int64_t high_watermark = 0;
     std::int64_t last_stable_offset = 0;
     int version = 0;                               // of the request
+    std::int32_t bytes_max = 0;                    // the lower of its two limits
     std::vector<kafka_wire::Record> records = {};  // with those before asked_offset
     std::vector<kafka_wire::Batch> batches = {};   // without their records
 };

@@ -21,13 +21,31 @@ inline constexpr std::array DRILL_NAMES = {"lost-node",
                                            "deposed-mutation",
                                            "retention-holds"};
 
-inline constexpr std::array ACCEPTANCE_NAMES = {
-    "age-limit",         "size-limit",        "group-holds",      "reader-holds",
-    "permissions",       "revocation",        "backup-holds",     "restore",
-    "deposed-leader",    "repaired-follower", "unreadable-files", "election-rules",
-    "failed-operations", "second-faults",     "deduplication",    "full-disks",
-    "lasting-faults",    "overload",          "lost-partition",   "kafka-groups",
-    "corrupt-offsets",   "running-clients",   "directory-parts",  "bad-blocks"};
+inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",
+                                                "size-limit",
+                                                "group-holds",
+                                                "reader-holds",
+                                                "permissions",
+                                                "revocation",
+                                                "backup-holds",
+                                                "restore",
+                                                "deposed-leader",
+                                                "repaired-follower",
+                                                "unreadable-files",
+                                                "election-rules",
+                                                "failed-operations",
+                                                "second-faults",
+                                                "deduplication",
+                                                "full-disks",
+                                                "lasting-faults",
+                                                "overload",
+                                                "lost-partition",
+                                                "kafka-groups",
+                                                "corrupt-offsets",
+                                                "running-clients",
+                                                "directory-parts",
+                                                "bad-blocks",
+                                                "batches"};
 
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};

@@ -16,7 +16,8 @@ class RecordBoundaries final : public Checker {
 
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
         note(request.asked, {Kind::COMMIT, result.commit_seq});
-        if (result.result_flags != 0) note(request.asked, {Kind::RETRY, result.sequence});
+        if ((result.result_flags & wire::RESULT_FLAG_DEDUPLICATED) != 0)
+            note(request.asked, {Kind::RETRY, result.sequence});
     }
     void on_high_watermark(PartitionKey log, Sequence last) override {
         note(log, {Kind::COMMIT, last});
@@ -43,7 +44,8 @@ class RecordBoundaries final : public Checker {
         } else if (frame.op == peer::Op::PROMISE) {
             for (const peer::CopyReport& copy : frame.as<peer::PromiseGiven>().copies) {
                 note(copy.log, {Kind::COMMIT, copy.commit_seq});
-                note_end(copy.log, copy.end);
+                // A corrupt replica may know only where its last record began.
+                if (!peer::is_faulty(copy.state)) note_end(copy.log, copy.end);
             }
         } else if (frame.op == peer::Op::INSTALL) {
             for (const peer::InstallBase& base : frame.as<peer::Install>().base)

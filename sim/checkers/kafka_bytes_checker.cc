@@ -26,7 +26,7 @@ class KafkaBytesKept final : public KafkaChecker {
                   [&] { return seen_at_offset(fetched.log, batch.base_offset, "has that codec"); });
             fetched_[fetched.log].push_back({static_cast<std::uint64_t>(batch.base_offset) + 1,
                                              world_.trimmed_through(fetched.log).value,
-                                             batch.checksum, reads_zstd});
+                                             batch.checksum, fetched.bytes_max, reads_zstd});
         }
     }
 
@@ -55,6 +55,7 @@ class KafkaBytesKept final : public KafkaChecker {
         std::uint64_t sequence = 0;  // the first one
         std::uint64_t trimmed = 0;   // at the time of the response
         std::uint32_t checksum = 0;
+        std::int32_t bytes_max = 0;
         bool reads_zstd = false;
     };
 
@@ -64,7 +65,8 @@ class KafkaBytesKept final : public KafkaChecker {
         MORTAR_SOMETIMES(is_partly_removed && batch.sequence > stored.span.first,
                          "batch checker: the rest of a trimmed batch is fetched");
         MORTAR_SOMETIMES(is_unreadable, "batch checker: an old Fetch meets Zstandard");
-        if (is_partly_removed || is_unreadable) return;
+        const bool is_too_large = std::cmp_greater(stored.span.kafka_bytes, batch.bytes_max);
+        if (is_partly_removed || is_unreadable || is_too_large) return;
         expect(batch.sequence == stored.span.first && batch.checksum == stored.span.kafka_checksum,
                "a batch is fetched as it is stored", log, stored);
     }

@@ -21,15 +21,15 @@ class KafkaFetchesTrue final : public KafkaChecker {
         const PartitionKey log = fetched.log;
         std::int64_t next = fetched.asked_offset;
         if (!fetched.batches.empty()) {
-            const kafka_wire::Batch& first = fetched.batches.front();
-            expect(first.end_offset > next, "a fetch begins with the batch that has its offset",
-                   log, next, "comes after the first batch");
-            expect(first.base_offset >= known_before(ticks, logs_[log].starts),
-                   "a fetch returns no record that was removed before it", log, first.base_offset,
+            const std::int64_t first = fetched.records.front().offset;
+            expect(fetched.batches.front().end_offset > next,
+                   "a fetch begins with the batch that has its offset", log, next,
+                   "comes after the first batch");
+            expect(first >= known_before(ticks, logs_[log].starts),
+                   "a fetch returns no record that was removed before it", log, first,
                    "is returned");
-            MORTAR_SOMETIMES(first.base_offset < next,
-                             "batch checker: a fetch starts inside a batch");
-            next = std::min(next, first.base_offset);
+            MORTAR_SOMETIMES(first < next, "batch checker: a fetch starts inside a batch");
+            next = std::min(next, first);
         }
         for (const kafka_wire::Record& record : fetched.records) {
             expect(record.offset == next, "a fetch returns records in order, without gaps", log,

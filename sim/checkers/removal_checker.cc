@@ -19,6 +19,15 @@ std::uint64_t entry_or_zero(const std::vector<Sequence>& list, std::size_t index
     return list.empty() ? 0 : list[index].value;
 }
 
+// A batch stays on disk until all its messages are removed.
+Sequence last_whole_record(const Image& image, PartitionKey log, Sequence through) {
+    LogFollower reader(partition_folder(log.topic_id.value, log.partition.value));
+    (void)reader.advance(image);
+    const auto found = reader.records().find(through.value);
+    if (found == reader.records().end() || found->second.ends_record()) return through;
+    return Sequence(found->second.span.first - 1);
+}
+
 }  // namespace
 
 void RemovalChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
@@ -219,16 +228,19 @@ std::optional<Seen> RemovalChecker::find_on_disk(BrokerNode& broker, PartitionKe
     const auto& [first, path] = *segments.begin();
     const std::uint64_t last =
         segments.size() > 1 ? std::next(segments.begin())->first - 1 : end.value;
-    std::uint64_t removed_bytes = 0;
-    if (const auto sizes = payload_bytes_.find(log); sizes != payload_bytes_.end()) {
-        for (auto at = sizes->second.lower_bound(Sequence(first));
-             at != sizes->second.end() && at->first <= trimmed; ++at)
-            removed_bytes += at->second;
-    }
-    const bool is_mostly_removed =
-        removed_bytes > std::min(UNSPLIT_BYTES, segment_max_bytes_ / 4) &&
-        image.read(path, 4 * removed_bytes, 1).empty();
-    if (last > trimmed.value && !is_mostly_removed) return std::nullopt;
+    const auto is_mostly_removed = [&, &first = first, &path = path](Sequence through) {
+        std::uint64_t removed_bytes = 0;
+        if (const auto sizes = payload_bytes_.find(log); sizes != payload_bytes_.end()) {
+            for (auto at = sizes->second.lower_bound(Sequence(first));
+                 at != sizes->second.end() && at->first <= through; ++at)
+                removed_bytes += at->second;
+        }
+        return removed_bytes > std::min(UNSPLIT_BYTES, segment_max_bytes_ / 4) &&
+               image.read(path, 4 * removed_bytes, 1).empty();
+    };
+    if (last > trimmed.value &&
+        !(is_mostly_removed(trimmed) && is_mostly_removed(last_whole_record(image, log, trimmed))))
+        return std::nullopt;
     return Seen{
         fmt::format("{} still has {}, trimmed through {}", broker.name(), path, trimmed.value),
         about(log, trimmed.value)};

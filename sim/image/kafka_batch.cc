@@ -11,6 +11,7 @@ namespace mortar::sim::kafka_wire {
 namespace {
 
 constexpr std::size_t BATCH_PREFIX_BYTES = 12;  // base offset and length
+constexpr std::size_t UNCHECKED_BYTES = 9;      // leader epoch, magic and checksum
 constexpr std::uint8_t BATCH_MAGIC = 2;
 constexpr std::uint16_t COMPRESSION_BITS = 7;
 constexpr std::uint16_t LOG_APPEND_TIME_BIT = 8;
@@ -190,7 +191,6 @@ ByteVector encode_batch(const Batch& batch) {
         records.bytes(encoded);
     }
     body.bytes(compress(batch.codec, plain));
-    constexpr std::size_t UNCHECKED_BYTES = 9;  // leader epoch, magic and checksum
     ByteVector bytes;
     ByteWriter writer(bytes);
     writer.u64(static_cast<std::uint64_t>(first.offset));
@@ -206,6 +206,7 @@ std::optional<Batch> decode_stored_batch(ByteSpan bytes, std::uint64_t base_offs
     ByteReader reader(bytes);
     Batch batch{.base_offset = static_cast<std::int64_t>(base_offset), .checksum = reader.u32()};
     if (batch.checksum != crc32c(bytes.last(reader.remaining()))) return std::nullopt;
+    batch.size_bytes = BATCH_PREFIX_BYTES + UNCHECKED_BYTES + reader.remaining();
     const std::uint16_t attributes = reader.u16();
     batch.codec = static_cast<Codec>(attributes & COMPRESSION_BITS);
     batch.end_offset = static_cast<std::int64_t>(base_offset + reader.u32() + 1);

@@ -3,6 +3,7 @@
 
 #include <string>
 #include <vector>
+
 #include "sim/image/kafka_codecs.h"
 
 namespace mortar::sim::kafka_wire {
@@ -40,6 +41,7 @@ struct Batch {
     std::int64_t base_offset = 0;
     std::int64_t end_offset = 0;    // by its header, even if it lacks records
     std::uint32_t checksum = 0;     // stands for all that a broker stores of it
+    std::size_t size_bytes = 0;     // on the wire
     bool needs_correction = false;  // if it is produced: its offsets or its latest time are wrong
 
     std::size_t count() const { return records.size(); }

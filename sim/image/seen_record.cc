@@ -106,6 +106,7 @@ std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
     if (!batch || static_cast<std::uint64_t>(batch->end_offset) != head.span.last) return {};
     head.is_from_kafka = true;
     head.span.kafka_checksum = batch->checksum;
+    head.span.kafka_bytes = static_cast<std::uint32_t>(batch->size_bytes);
     head.span.is_zstd = batch->codec == kafka_wire::Codec::ZSTD;
     std::vector<SeenRecord> messages;
     messages.reserve(batch->count());

@@ -23,6 +23,7 @@ struct SeenSpan {
     std::uint64_t first = 0;
     std::uint64_t last = 0;
     std::uint32_t kafka_checksum = 0;
+    std::uint32_t kafka_bytes = 0;  // on the wire
     bool is_zstd = false;
     bool operator==(const SeenSpan&) const = default;
 };

@@ -9,9 +9,16 @@
 
 namespace mortar::sim::kafka_wire {
 
+struct ModelBatch {
+    std::int64_t base_offset = 0;
+    Codec codec = Codec::NONE;
+    ByteVector sent = {};  // empty if the topic's settings change it
+};
+
 struct ModelPartition {
-    std::vector<Record> records;              // by offset, with the deleted ones
-    std::vector<std::int32_t> leader_epochs;  // of each record
+    std::vector<Record> records;                 // by offset, with the deleted ones
+    std::vector<std::int32_t> leader_epochs;     // of each record
+    std::map<std::int64_t, ModelBatch> batches;  // by the offset after each
     std::int64_t start = 0;
     std::map<std::int64_t, std::int32_t> last_sequences;  // by idempotent producer
 

@@ -110,12 +110,11 @@ void describe_log_dirs(Trial& trial) {
     for (const TopicPartition& partition : asked) {
         if (trial.model.partition_error(0, Need::SEE, partition) != NO_ERROR) continue;
         const ModelPartition& log = trial.model.partition(partition);
-        std::int64_t value_bytes = 0;
-        for (const Record& record : log.records)
-            value_bytes +=
-                record.offset >= log.start && record.value ? std::ssize(*record.value) : 0;
+        std::int64_t sent_bytes = 0;
+        for (const auto& [end, batch] : log.batches)
+            sent_bytes += batch.base_offset >= log.start ? std::ssize(batch.sent) : 0;
         add_partition(directory.topics, partition.first,
-                      {partition.second, std::max(sizes[partition], value_bytes)});
+                      {partition.second, std::max(sizes[partition], sent_bytes)});
     }
     DescribeLogDirs::Response predicted{monitor_error(trial, route)};
     if (predicted.error == NO_ERROR) predicted.directories = {directory};

@@ -52,13 +52,35 @@ Fetch::Fetched predict_fetched(Trial& trial, Route route, const TopicPartition& 
     return {asked.index, NO_ERROR, log.end(), log.end(), {}, log.start};
 }
 
+// A stored batch comes whole, unless the client cannot take it or must not see its beginning.
+void compare_batch(Trial& trial, Route route, const ModelPartition& log, std::int32_t bytes_max,
+                   const Batch& batch) {
+    const auto found = log.batches.upper_bound(batch.base_offset);
+    if (found == log.batches.end()) return;  // its records differ too
+    const auto& [end, stored] = *found;
+    if (stored.codec == Codec::ZSTD && route.version < FETCH_VERSION_OF_ZSTD)
+        return trial.talk.expect(batch.codec == Codec::NONE, "an old Fetch gets no Zstandard");
+    if (stored.base_offset < log.start ||
+        bytes_max < (stored.sent.empty() ? AMPLE_BYTES : std::ssize(stored.sent)))
+        return;
+    trial.talk.expect(batch.base_offset == stored.base_offset && batch.end_offset == end &&
+                          batch.codec == stored.codec,
+                      "a batch comes whole, in the codec of its producer or topic");
+    const auto sent = decode_batches(stored.sent).value_or(std::vector<Batch>());
+    trial.talk.expect(sent.empty() || sent.front().checksum == batch.checksum,
+                      "a batch is fetched as it was sent");
+}
+
 // Returns the offset after them.
-std::int64_t compare_records(Trial& trial, const ModelPartition& log, std::int64_t offset,
-                             ByteSpan bytes) {
+std::int64_t compare_records(Trial& trial, Route route, const ModelPartition& log,
+                             std::int64_t offset, std::int32_t bytes_max, ByteSpan bytes) {
     const auto batches = decode_batches(bytes);
     trial.talk.expect(batches.has_value(), "fetched batches decode");
-    if (!batches) return offset;
+    if (!batches || batches->empty()) return offset;
+    trial.talk.expect(batches->front().end_offset > offset, "the first batch has the offset");
+    offset = std::clamp(batches->front().base_offset, log.start, offset);
     for (const Batch& batch : *batches) {
+        compare_batch(trial, route, log, bytes_max, batch);
         for (const Record& record : batch.records) {
             const auto at = static_cast<std::size_t>(offset++);
             if (at >= log.records.size() || record != log.records[at] ||
@@ -98,7 +120,8 @@ FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& li
             if (fetched.error != NO_ERROR) continue;
             const Fetch::Partition& asked = listed.at({name, fetched.index});
             const std::int64_t next = compare_records(
-                trial, trial.model.partition({name, fetched.index}), asked.offset, fetched.batches);
+                trial, route, trial.model.partition({name, fetched.index}), asked.offset,
+                std::min(bytes_max, asked.bytes_max), fetched.batches);
             const std::int64_t room =
                 std::clamp<std::int64_t>(bytes_max - total_bytes, 0, asked.bytes_max);
             trial.talk.expect(std::ssize(fetched.batches) <= room ||

@@ -14,8 +14,25 @@ std::int64_t leader_time(const Trial& trial) {
         trial.cluster.brokers()[trial.leader]->node().clock().wall_unix_ms());
 }
 
+Codec stored_codec(const ModelTopic& topic, Codec sent) {
+    constexpr std::array NAMES = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
+    const auto type = topic.settings.find("compression.type");
+    if (type == topic.settings.end() || type->second == "producer") return sent;
+    return static_cast<Codec>(std::find(NAMES.begin(), NAMES.end(), type->second) - NAMES.begin());
+}
+
+Codec draw_codec(Trial& trial, Route route, const std::string& name) {
+    const auto codec =
+        static_cast<Codec>(trial.number(0, route.version >= PRODUCE_VERSION_OF_ZSTD ? 4 : 3));
+    // The model cannot know how large a batch becomes in another codec.
+    const auto topic = trial.model.topics.find(name);
+    const bool is_limited =
+        topic != trial.model.topics.end() && topic->second.settings.contains("max.message.bytes");
+    return is_limited ? stored_codec(topic->second, codec) : codec;
+}
+
 // Timestamps repeat, and go back.
-Batch draw_batch(Trial& trial, const TopicPartition& partition) {
+Batch draw_batch(Trial& trial, Route route, const TopicPartition& partition) {
     Batch batch;
     // After MESSAGE_TOO_LARGE, an idempotent producer would have to stay on its connection.
     if (!trial.producer_ids.empty() &&
@@ -37,6 +54,7 @@ Batch draw_batch(Trial& trial, const TopicPartition& partition) {
         if (trial.rng.one_in(12)) record.timestamp_unix_ms += trial.one_of({-HOUR_MS, HOUR_MS});
         batch.records.push_back(std::move(record));
     } while (trial.rng.one_in(2));
+    batch.codec = draw_codec(trial, route, partition.first);
     return batch;
 }
 
@@ -45,10 +63,13 @@ bool has_append_time(const ModelTopic& topic) {
     return type != topic.settings.end() && type->second == "LogAppendTime";
 }
 
-std::int16_t batch_error(const ModelTopic& topic, const Batch& batch, std::int64_t now_unix_ms) {
+std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batch,
+                         std::int64_t now_unix_ms) {
     const auto exceeds = [&topic](std::int64_t value, const std::string& key) {
         return topic.settings.contains(key) && value > std::stoll(topic.settings.at(key));
     };
+    if (batch.codec == Codec::ZSTD && route.version < PRODUCE_VERSION_OF_ZSTD)
+        return UNSUPPORTED_COMPRESSION_TYPE;
     if (exceeds(std::ssize(encode_batch(batch)), "max.message.bytes")) return MESSAGE_TOO_LARGE;
     if (has_append_time(topic)) return NO_ERROR;
     for (const Record& record : batch.records) {
@@ -149,9 +170,9 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
     Produce request{trial.one_of<std::int16_t>({-1, 1}), 5'000};
     std::map<TopicPartition, Batch> batches;
     for (const auto& [name, index] : partitions)
-        add_partition(
-            request.topics, name,
-            {index, encode_batch(batches[{name, index}] = draw_batch(trial, {name, index}))});
+        add_partition(request.topics, name,
+                      {index, encode_batch(batches[{name, index}] =
+                                               draw_batch(trial, route, {name, index}))});
     const std::int64_t sent_unix_ms = leader_time(trial);
     const auto seen = trial.talk.call(route, request);
     Produce::Response predicted;
@@ -162,13 +183,16 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
         Produce::Stored& stored = predicted.topics.back().partitions.back();
         if (stored.error != NO_ERROR) continue;
         const ModelTopic& topic = trial.model.topics[partition.first];
-        stored.error = batch_error(topic, batch, sent_unix_ms);
+        stored.error = batch_error(topic, route, batch, sent_unix_ms);
         if (stored.error != NO_ERROR) continue;
         if (has_append_time(topic))
             stored.append_time =
                 std::clamp(append_time_in(seen, partition), sent_unix_ms, leader_time(trial));
         ModelPartition& log = trial.model.partition(partition);
         stored.base_offset = log.end();
+        ModelBatch& kept = log.batches[log.end() + std::ssize(batch.records)] = {
+            log.end(), stored_codec(topic, batch.codec)};
+        if (kept.codec == batch.codec && !has_append_time(topic)) kept.sent = encode_batch(batch);
         if (batch.producer_id >= 0)
             log.last_sequences[batch.producer_id] =
                 batch.base_sequence + static_cast<std::int32_t>(batch.count()) - 1;

@@ -331,12 +331,12 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
     if (request.session_epoch <= 0) offsets.clear();
     for (const auto& topic : request.topics) {
         for (const kafka_wire::Fetch::Partition& partition : topic.partitions) {
-            offsets[{topic.name, partition.index}] = partition.offset;
+            offsets[{topic.name, partition.index}] = partition;
             if (only_entry(request.topics, topic.name, partition.index) == nullptr)
                 offsets.erase({topic.name, partition.index});
         }
     }
-    return {offsets, pending.version};
+    return {offsets, pending.version, request.bytes_max};
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -408,23 +408,23 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
             if (asked == sent.offsets.end() || !log) continue;
             if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
                 tell_kafka([&](KafkaChecker& checker) {
-                    checker.on_out_of_range(ticks, *log, asked->second);
+                    checker.on_out_of_range(ticks, *log, asked->second.offset);
                 });
             }
             if (result.error != kafka_wire::NO_ERROR) continue;
             auto batches = kafka_wire::decode_batches(result.batches);
             if (!batches || result.high_watermark < 0) return false;
             KafkaFetched fetched{*log,
-                                 asked->second,
+                                 asked->second.offset,
                                  result.high_watermark,
                                  result.last_stable_offset,
                                  sent.version,
+                                 std::min(sent.bytes_max, asked->second.bytes_max),
                                  {},
                                  std::move(*batches)};
             for (kafka_wire::Batch& batch : fetched.batches) {
                 // No client of a run can make a gap.
-                if (batch.records.empty() || batch.records.front().offset != batch.base_offset ||
-                    batch.records.back().offset + 1 != batch.end_offset)
+                if (batch.records.empty() || batch.records.back().offset + 1 != batch.end_offset)
                     return false;
                 std::ranges::move(std::exchange(batch.records, {}),
                                   std::back_inserter(fetched.records));

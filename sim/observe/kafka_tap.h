@@ -35,8 +35,8 @@ class KafkaTap {
         bool may_stay_unanswered = false;
         OnResponse on_response = nullptr;
     };
-    using FetchOffsets =
-        std::map<std::pair<std::string, std::int32_t>, std::int64_t>;  // by topic and partition
+    using FetchOffsets = std::map<std::pair<std::string, std::int32_t>,
+                                  kafka_wire::Fetch::Partition>;  // by topic and partition
     struct Connection {
         ByteVector from_client;
         ByteVector from_broker;
@@ -47,6 +47,7 @@ class KafkaTap {
     struct SentFetch {
         FetchOffsets offsets;
         int version = 0;
+        std::int32_t bytes_max = 0;
     };
     struct SentBatch {
         std::string topic;

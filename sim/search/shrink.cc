@@ -55,6 +55,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"kafka", {0}},
         {"kafka_producers", {1, 2}},
         {"kafka_join_delay_ms", {0}},
+        {"kafka_batches", {0}},
         {"kafka_members", {1, 2}},
         {"hostile", {0}},
         {"intruder", {0}},

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "core/log/record.h"
 #include "sim/checkers/checkers.h"
 #include "sim/observe/kafka_tap.h"
 
@@ -28,6 +29,7 @@ class KafkaCheckers : public ::testing::Test {
         checkers.push_back(make_kafka_record_checker(view, violations));
         checkers.push_back(make_kafka_batch_checker(view, violations));
         checkers.push_back(make_kafka_fetch_checker(view, violations));
+        checkers.push_back(make_kafka_bytes_checker(view, violations));
         checkers.push_back(make_kafka_offset_checker(view, violations));
         checkers.push_back(make_kafka_generation_checker(violations));
         ids.learn("t", {1, 2});
@@ -72,7 +74,8 @@ class KafkaCheckers : public ::testing::Test {
         if (batch) batch->records.front().offset = base_offset;
         const Fetch::Fetched fetched{0, error, high_watermark, high_watermark,
                                      batch ? encode_batch(*batch) : ByteVector()};
-        respond<Fetch>(ask(Fetch{.topics = {{"t", {{0, offset, 1}}}}}), {0, {{"t", {fetched}}}});
+        respond<Fetch>(ask(Fetch{.bytes_max = 1000, .topics = {{"t", {{0, offset, 1000}}}}}),
+                       {0, {{"t", {fetched}}}});
     }
     void list(std::int64_t time, std::int64_t offset) {
         respond<ListOffsets>(ask(ListOffsets{{{"t", {{0, time}}}}}),
@@ -108,6 +111,24 @@ class KafkaCheckers : public ::testing::Test {
         for (const auto& checker : checkers)
             checker->on_log_view(LOG, log, {});
     }
+    void store_as_one_record(const Batch& batch) {
+        const ByteVector bytes = encode_batch(batch);
+        ByteVector stored;
+        encode_record(stored, {Sequence(log.size() + 1),
+                               batch.stored_id(),
+                               batch.stored_seq(0),
+                               1,
+                               LeaderEpoch(1),
+                               RecordKind::KAFKA_BATCH,
+                               {},
+                               ByteSpan(bytes).subspan(17),
+                               {},
+                               batch.count()});
+        const ParsedRecord parsed = parse_seen_record(stored).value();
+        for (const SeenRecord& message : parsed.messages())
+            log[message.sequence] = message;
+        store(batch, 0);
+    }
     void end() {
         for (const auto& checker : checkers)
             checker->on_end({{LOG, Sequence(log.size())}}, {});
@@ -142,6 +163,53 @@ TEST_F(KafkaCheckers, accept_retries_a_new_epoch_and_a_batch_that_is_being_writt
     end();
     EXPECT_EQ(broken(), "");
     EXPECT_EQ(tap.acked_records(), 4u);
+}
+
+Batch compressed(Batch batch) {
+    batch.codec = Codec::LZ4;
+    return batch;
+}
+
+TEST_F(KafkaCheckers, report_a_batch_that_is_stored_in_another_codec) {
+    produce(compressed(first), 0);
+    fetch(1, 2, compressed(first));
+    store_as_one_record(compressed(first));
+    EXPECT_EQ(broken(), "");
+    produce(compressed(second), 2);
+    store_as_one_record(second);
+    EXPECT_EQ(broken(), "a batch is stored as it was sent");
+}
+
+TEST_F(KafkaCheckers, report_a_batch_that_is_fetched_in_another_codec) {
+    produce(compressed(first), 0);
+    fetch(0, 2, first);
+    store_as_one_record(compressed(first));
+    EXPECT_EQ(broken(), "a batch is fetched as it is stored");
+}
+
+TEST_F(KafkaCheckers, report_a_fetched_record_that_was_purged) {
+    view.trimmed_through = [](PartitionKey) { return Sequence(1); };
+    list(EARLIEST_TIME, 1);
+    fetch(1, 2, first);
+    EXPECT_PRED_FORMAT2(IsSubstring, "removed before it", broken());
+}
+
+TEST_F(KafkaCheckers, report_a_high_watermark_inside_a_record) {
+    checkers.push_back(make_boundary_checker(violations));
+    send(first);
+    fetch(1, 1);
+    store_as_one_record(first);
+    EXPECT_EQ(broken(), "a commit position falls between records");
+}
+
+TEST_F(KafkaCheckers, report_records_that_overlap) {
+    checkers.clear();
+    checkers.push_back(make_boundary_checker(violations));
+    store_as_one_record(first);
+    EXPECT_EQ(broken(), "");
+    log.erase(2);
+    store_as_one_record(second);
+    EXPECT_PRED_FORMAT2(IsSubstring, "records tile", broken());
 }
 
 TEST_F(KafkaCheckers, report_a_lost_record) {

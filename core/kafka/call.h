@@ -41,6 +41,7 @@ struct Call {
     OutboxBudget& memory;
     const std::shared_ptr<FailedBatches>& failed_batches;
     FetchSession& fetch_session;
+    ReadAhead& read_ahead;
     std::int16_t version;
     std::string_view client_id;
     std::string_view host;

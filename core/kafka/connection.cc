@@ -31,6 +31,7 @@ Connection::Connection(Node& node, const SessionContext& context, SessionShared&
       responses_(outbox_),
       failed_batches_(std::make_shared<FailedBatches>(node.env.clock)),
       fetch_session_(node.fetch_sessions),
+      read_ahead_(node.env, node.terms, node.read_ahead, shared.outbox_budget),
       reading_(node.env.scheduler) {}
 
 void Connection::run(Fiber& fiber) {
@@ -39,6 +40,7 @@ void Connection::run(Fiber& fiber) {
     if (written.is(ErrorCode::TIMED_OUT)) node_.env.log.warn("slow_consumer", {{"peer", peer_}});
     outbox_.finish();
     reading_.cancel_and_join(fiber);
+    read_ahead_.close(fiber);
     if (written.ok()) linger(fiber, *conn_, node_.env.clock);
     conn_->close();
 }
@@ -208,17 +210,9 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
     Access& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
-    Call call{fiber,
-              node_,
-              access,
-              shared_.outbox_budget,
-              failed_batches_,
-              fetch_session_,
-              request.version,
-              request.client_id,
-              host,
-              listener_,
-              response};
+    Call call{fiber,          node_,       access,          shared_.outbox_budget, failed_batches_,
+              fetch_session_, read_ahead_, request.version, request.client_id,     host,
+              listener_,      response};
     alters_credentials_ = request.api->key == ApiKey::ALTER_USER_SCRAM_CREDENTIALS;
     dispatch(call, request);
     if (std::exchange(alters_credentials_, false) && login_.is_revoked())

@@ -58,6 +58,7 @@ class Connection {
     std::optional<Quota::Claim> response_memory_;    // until that response is sent
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     FetchSession fetch_session_;
+    ReadAhead read_ahead_;
     MonoTime connected_at_ = node_.env.clock.now();
     std::string member_of_;  // as shown_name gives it
     Group reading_;

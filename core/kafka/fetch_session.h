@@ -4,6 +4,7 @@
 // Suspends: nothing.
 #pragma once
 
+#include "core/base/ids.h"
 #include "core/fiber/quota.h"
 #include "core/kafka/messages/records.h"
 
@@ -42,6 +43,9 @@ class FetchSession {
     std::span<const Entry> entries() const { return entries_; }
     // result_of gives the result for an index of entries().
     FetchResponse finish(const std::function<FetchResponse::Partition(std::size_t)>& result_of);
+    // The first partition for which the broker's limit left no room in the last response, with or without a session.
+    std::optional<PartitionKey> passed_over() const { return passed_over_; }
+    void set_passed_over(std::optional<PartitionKey> key) { passed_over_ = key; }
 
   private:
     void append(const std::vector<TopicOf<FetchRequest::Partition>>& topics);
@@ -53,6 +57,7 @@ class FetchSession {
     FetchSessions& shared_;
     std::optional<Quota::Claim> memory_;
     std::vector<Entry> entries_;
+    std::optional<PartitionKey> passed_over_;
     std::int32_t id_ = 0;  // 0: no session
     std::int32_t next_epoch_ = 0;
     bool has_topic_ids_ = false;

@@ -13,11 +13,13 @@ void Fields::status(Status& value, Versions with_message) {
 
 void Fields::on_batches(Batches& batches) {
     ByteVector joined;
-    for (const ByteVector& part : batches.parts)
-        ByteWriter(joined).bytes(part);
+    for (const FramePart& part : batches.parts) {
+        ByteWriter(joined).bytes(part.owned);
+        ByteWriter(joined).bytes(part.attached);
+    }
     visit(joined);
     batches.parts.clear();
-    if (!joined.empty()) batches.parts.push_back(std::move(joined));
+    if (!joined.empty()) batches.parts.push_back({std::move(joined)});
 }
 
 void Fields::visit(std::string_view& value) {

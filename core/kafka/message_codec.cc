@@ -134,13 +134,14 @@ class MessageEncoder final : public Fields {
     }
     void on_batches(Batches& batches) override {
         std::size_t bytes = 0;
-        for (const ByteVector& part : batches.parts)
+        for (const FramePart& part : batches.parts)
             bytes += part.size();
         put_length(static_cast<std::int64_t>(bytes));
         if (bytes == 0) return;
         into_.batch_bytes += bytes;
-        into_.parts.emplace_back(into_.tail.data(), into_.tail.data() + std::exchange(size_, 0));
-        for (ByteVector& part : std::exchange(batches.parts, {}))
+        into_.parts.push_back(
+            {ByteVector(into_.tail.data(), into_.tail.data() + std::exchange(size_, 0))});
+        for (FramePart& part : std::exchange(batches.parts, {}))
             into_.parts.push_back(std::move(part));
     }
 
@@ -205,7 +206,7 @@ class MessageEncoder final : public Fields {
 
 std::size_t FrameParts::size() const {
     std::size_t bytes = tail.size();
-    for (const ByteVector& part : parts)
+    for (const FramePart& part : parts)
         bytes += part.size();
     return bytes;
 }

@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "core/kafka/codec.h"
+#include "core/kafka/frame_part.h"
 
 namespace mortar::kafka {
 
@@ -17,7 +18,7 @@ struct MessageType {
 
 // The bytes of a frame, in pieces so that record batches are not copied.
 struct FrameParts {
-    std::vector<ByteVector> parts = {};  // before the tail
+    std::vector<FramePart> parts = {};  // before the tail
     ByteVector tail = {};
     std::size_t batch_bytes = 0;
 

@@ -5,6 +5,7 @@
 #include "core/kafka/controller.h"
 #include "core/kafka/fetch_session.h"
 #include "core/kafka/producer_ids.h"
+#include "core/kafka/read_ahead.h"
 
 namespace mortar::kafka {
 
@@ -24,7 +25,8 @@ struct Node : NodeParts {
               env.rng.stream("kafka.producers").next()),
           request_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
           response_memory(std::make_shared<Quota>(groups.bytes_max)),
-          fetch_sessions{groups.bytes_max / 2} {}
+          fetch_sessions{groups.bytes_max / 2},
+          read_ahead{2 * groups.bytes_max} {}
 
     const Catalog& catalog() const { return metadata.catalog(); }
     // Nothing while none is known, or if it has no Kafka listener.
@@ -45,6 +47,7 @@ struct Node : NodeParts {
     // For large responses that the outboxes' budget does not cover.
     std::shared_ptr<Quota> response_memory;
     FetchSessions fetch_sessions;
+    ReadAheadBudget read_ahead;
     // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
     std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
     // After a long decompression, so that the event loop serves peers between one and the next.

@@ -51,7 +51,7 @@ FrameParts encode_response(const RequestHead& head, void* body) {
     out.i32(head.correlation_id);
     if (api.key != ApiKey::API_VERSIONS) out.no_tags();
     encode_message(api.response, body, version, out.encoding(), frame);
-    ByteVector& first = frame.parts.empty() ? frame.tail : frame.parts.front();
+    ByteVector& first = frame.parts.empty() ? frame.tail : frame.parts.front().owned;
     store_be(first.data(), static_cast<std::uint32_t>(frame.size() - sizeof(std::int32_t)));
     return frame;
 }

@@ -34,8 +34,8 @@ void ResponseQueue::advance() {
 
 void ResponseQueue::send(Response& response) {
     if (response.body_ != nullptr) response.set(response.body_.get());
-    for (ByteVector& part : response.frame_.parts)
-        outbox_.push(std::move(part));
+    for (FramePart& part : response.frame_.parts)
+        outbox_.push(std::move(part.owned), part.attached, std::move(part.owner));
     outbox_.push(std::move(response.frame_.tail));
 }
 

@@ -1,23 +1,24 @@
 // Fetch. It gathers committed records until it has the client's minimum, and sleeps on the partitions' commits in between.
-#include "core/batch/kafka_message.h"
 #include "core/fiber/deadline.h"
+#include "core/kafka/fetch_encoder.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
 
 namespace mortar::kafka {
 namespace {
 
-constexpr std::size_t FETCH_BYTES_MAX = 8u << 20;
 constexpr Duration FETCH_WAIT_MAX = seconds(30);
-// Read and encoded before others get their turn.
-constexpr std::size_t FETCH_STEP_BYTES = 256u << 10;
-constexpr std::size_t PARTITION_SHARE_BYTES_MIN = 4096;
+constexpr std::size_t FETCH_READ_BYTES_MIN = 4096;
 // After a fetch that found no memory for its first record.
 constexpr Duration FETCH_MEMORY_PAUSE = milliseconds(100);
 constexpr std::int16_t FIRST_FETCH_WITH_HINTS = 16;
 
+std::size_t unsigned_bytes(std::int32_t bytes) {
+    return static_cast<std::size_t>(std::max(bytes, 0));
+}
+
 std::size_t clamped_bytes(std::int32_t bytes) {
-    return std::min(static_cast<std::size_t>(std::max(bytes, 0)), FETCH_BYTES_MAX);
+    return std::min(unsigned_bytes(bytes), FETCH_BYTES_MAX);
 }
 
 class Fetch {
@@ -27,15 +28,13 @@ class Fetch {
           request_(request),
           env_(call.node.env),
           term_(call.node.terms.enter()),
-          bytes_max_(clamped_bytes(request.bytes_max)) {}
-    ~Fetch() { call_.memory.release(charged_bytes_); }
-    Fetch(const Fetch&) = delete;
-    Fetch& operator=(const Fetch&) = delete;
+          encoder_(call, unsigned_bytes(request.bytes_max)) {}
 
     FetchResponse run() {
         const MutationId resolved_at = call_.node.catalog().last_mutation();
         resolve();
         check_histories();
+        choose_order();
         const MonoTime deadline = deadline_after(
             env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));
         while (term_.ok()) {
@@ -44,28 +43,27 @@ class Fetch {
         }
         if (resume_at_ > env_.clock.recent())
             (void)env_.scheduler.sleep_until(call_.fiber, resume_at_);
-        if (call_.node.catalog().last_mutation() != resolved_at) check_rights_again();
+        if (call_.node.catalog().last_mutation() != resolved_at) {
+            check_rights_again();
+            check_starts_again();
+        }
+        report_fetched();
+        prepare_next_fetch();
         return respond();
     }
 
   private:
-    struct Source {
-        PartitionKey key;
+    struct Source : FetchOutput {
         Code code = Code::NONE;
-        Sequence next;
-        std::size_t bytes_max = 0;
+        Sequence requested;
         // As last seen. Its pointer is valid until the next suspension.
         TopicView::Range range = {};
         bool knows_end = false;
-        bool is_full = false;
-        std::size_t bytes = 0;
-        std::vector<ByteVector> batches = {};
         std::optional<FetchResponse::Divergence> divergence = {};
 
         bool is_readable() const { return code == Code::NONE && !divergence; }
-        bool has_more() const {
-            return is_readable() && knows_end && !is_full && next <= range.last;
-        }
+        bool is_behind() const { return is_readable() && knows_end && next <= range.last; }
+        bool has_more() const { return is_behind() && !is_full; }
     };
 
     Term& term() const { return **term_; }
@@ -93,7 +91,8 @@ class Fetch {
             term().retention.on_reader(key.topic_id, {&position, 1});
             code = check_epoch(call_.node, term(), wanted.leader_epoch);
         }
-        sources_.push_back({key, code, position.sequence, clamped_bytes(wanted.bytes_max)});
+        sources_.push_back(
+            {{key, position.sequence, unsigned_bytes(wanted.bytes_max)}, code, position.sequence});
     }
 
     // An ACL may have changed during the wait.
@@ -104,6 +103,37 @@ class Fetch {
             if (topic != nullptr && !call_.require(Right::CONSUME, topic->name))
                 source.code = Code::TOPIC_AUTHORIZATION_FAILED;
         }
+    }
+
+    // So may the start of a partition.
+    void check_starts_again() {
+        for (Source& source : sources_) {
+            const Topic* topic = call_.node.catalog().find_topic(source.key.topic_id);
+            if (topic == nullptr || source.code != Code::NONE || source.bytes == 0) continue;
+            const Sequence purged = topic->retention.trimmed_through(source.key.partition.value);
+            if (source.lowest > purged) continue;
+            if (source.requested <= purged) source.code = Code::OFFSET_OUT_OF_RANGE;
+            source.batches = {};
+            source.next = source.requested;
+        }
+    }
+
+    // Clients expect their own limits to be met in their order, but the broker's limit must not starve the last partitions.
+    void choose_order() {
+        order_.reserve(sources_.size());
+        for (Source& source : sources_)
+            order_.push_back(&source);
+        const std::optional<PartitionKey> first = call_.fetch_session.passed_over();
+        if (first && has_own_limit()) order_from(*first);
+    }
+
+    bool has_own_limit() const { return unsigned_bytes(request_.bytes_max) > FETCH_BYTES_MAX; }
+
+    // A cycle of its own, because clients change their order between requests.
+    void order_from(PartitionKey first) {
+        std::ranges::sort(order_, {}, [&](const Source* source) {
+            return std::tuple(source->key < first, source->key, source - sources_.data());
+        });
     }
 
     void check_histories() {
@@ -163,87 +193,79 @@ class Fetch {
     void gather() {
         const std::size_t count = look();
         if (count == 0) return;
-        // Clients expect their own limits to be met in order, but the broker's limit must not starve the last partitions.
-        const std::size_t share = std::max(FETCH_BYTES_MAX / count, PARTITION_SHARE_BYTES_MIN);
-        for (Source& source : sources_) {
-            while (source.has_more()) {
-                read_step(source, share);
+        share_bytes_ = std::max(FETCH_BYTES_MAX / count, FETCH_STEP_BYTES);
+        for (Source* source : order_) {
+            while (source->has_more()) {
+                read_step(*source);
                 env_.scheduler.yield_if_due(call_.fiber);
             }
         }
     }
 
-    std::size_t room_for(const Source& source) const {
-        const std::size_t total =
-            call_.memory.is_full() ? std::min(bytes_max_, OutboxBudget::SHARE_BYTES) : bytes_max_;
-        return std::min(total - std::min(total, bytes_),
-                        source.bytes_max - std::min(source.bytes_max, source.bytes));
-    }
-
-    void read_step(Source& source, std::size_t share) {
-        const std::size_t wanted =
-            std::min(room_for(source), share - std::min(share, source.bytes));
-        const bool is_wasteful = dropped_bytes_ > std::max(2 * bytes_, FETCH_STEP_BYTES);
+    void read_step(Source& source) {
+        const std::size_t bytes = encoder_.bytes();
+        const std::size_t wanted = std::min(encoder_.room_for(source),
+                                            share_bytes_ - std::min(share_bytes_, source.bytes));
+        const bool is_wasteful = encoder_.dropped_bytes() > std::max(2 * bytes, FETCH_STEP_BYTES);
         // A small remainder is not worth another read.
-        if (is_wasteful || (bytes_ > 0 && wanted <= std::max(BATCH_HEAD_BYTES, source.bytes / 8))) {
+        if (is_cut_off_ || is_wasteful ||
+            (bytes > 0 && wanted <= std::max(BATCH_HEAD_BYTES, source.bytes / 8))) {
             source.is_full = true;
             return;
         }
-        const std::uint64_t unread_count = sequence_distance(source.next, source.range.last) + 1;
-        const Result<RecordBatch> read = term().reader.read_records(
-            call_.fiber, source.key.topic_id, {source.key.partition, source.next}, unread_count,
-            std::clamp(wanted, PARTITION_SHARE_BYTES_MIN, FETCH_STEP_BYTES));
-        if (!read.ok()) {
-            source.code = partition_code(read.error());
-            return;
-        }
-        const std::size_t bytes_before = bytes_;
-        const std::uint32_t count = add_batch(source, read->records);
-        if (count > 0)
-            term().coordinator.holds().on_fetched(source.key, source.next,
-                                                  source.next.plus(count - 1));
-        source.next = source.next.plus(count);
-        source.is_full = count < read->records.size();
-        // A record's size is known only once it is read, and each partition's next one may be too large.
-        if (source.is_full) dropped_bytes_ += record_bytes(read->records[count]);
-        if (bytes_ == 0) {
+        const std::uint64_t item_count = encoder_.item_count();
+        const Result<void> added = encoder_.add_next(term(), source, source.range.last,
+                                                     std::max(wanted, FETCH_READ_BYTES_MIN));
+        if (!added.ok()) {
+            source.code = partition_code(added.error());
+        } else if (source.is_full && encoder_.bytes() == 0) {
             resume_at_ = deadline_after(env_.clock, FETCH_MEMORY_PAUSE);
-        } else if (unread_count > BacklogPace::BACKLOG_COUNT_MIN) {
+        } else if (source.is_full && source.bytes == 0) {
+            is_cut_off_ =
+                2 * bytes >= clamped_bytes(request_.bytes_max) && bytes >= FETCH_STEP_BYTES;
+        } else if (source.next.plus(BacklogPace::BACKLOG_COUNT_MIN) <= source.range.last) {
             resume_at_ = term().serving.publisher.backlog_pace().on_delivered(
-                env_.clock.recent(), bytes_ - bytes_before, count);
+                env_.clock.recent(), encoder_.bytes() - bytes, encoder_.item_count() - item_count);
         }
     }
 
-    // Returns how many of the records fit.
-    std::uint32_t add_batch(Source& source, const std::vector<Record>& records) {
-        const std::size_t room = room_for(source);
-        // The first record of a response may exceed the client's limits, so that the client makes progress.
-        const std::size_t first_room = bytes_ > 0               ? room
-                                       : call_.memory.is_full() ? OutboxBudget::SHARE_BYTES
-                                                                : SIZE_MAX;
-        std::size_t expected_bytes = BATCH_HEAD_BYTES;
-        for (const Record& record : records)
-            expected_bytes += record_bytes(record);
-        ByteVector batch;
-        batch.reserve(std::min(expected_bytes, room));
-        BatchWriter writer(batch, offset_of(source.next));
-        LeaderEpoch stored;
-        std::int32_t shown = NO_LEADER_EPOCH;
-        for (const Record& record : records) {
-            Message message = message_of(record, headers_);
-            if (std::exchange(stored, record.leader_epoch) != record.leader_epoch)
-                shown = shown_epoch(call_.node, stored);
-            message.leader_epoch = shown;
-            if (!writer.add(message, writer.count() == 0 ? first_room : room)) break;
+    void report_fetched() {
+        for (const Source& source : sources_) {
+            if (source.code == Code::NONE && source.next > source.requested)
+                term().coordinator.holds().on_fetched(source.key, source.requested,
+                                                      Sequence(source.next.value - 1));
         }
-        if (writer.count() == 0) return 0;
-        writer.finish();
-        source.bytes += batch.size();
-        bytes_ += batch.size();
-        call_.memory.charge(batch.capacity());
-        charged_bytes_ += batch.capacity();
-        source.batches.push_back(std::move(batch));
-        return writer.count();
+    }
+
+    // The next fetch begins with the first partition that this one had no room for.
+    void prepare_next_fetch() {
+        const auto passed = std::ranges::find_if(
+            order_, [](const Source* each) { return each->is_behind() && each->bytes == 0; });
+        const bool is_large = encoder_.bytes() + encoder_.dropped_bytes() >= FETCH_BYTES_MAX / 2;
+        if (passed != order_.end() && is_large && has_own_limit()) {
+            call_.fetch_session.set_passed_over((*passed)->key);
+            order_from((*passed)->key);
+        } else {
+            call_.fetch_session.set_passed_over(std::nullopt);
+            std::rotate(order_.begin(), passed, order_.end());
+        }
+        // A partition gives at least one batch, which may be far more than its share.
+        std::size_t usual_bytes = share_bytes_;
+        if (const auto count =
+                std::ranges::count_if(sources_, [](const Source& each) { return each.bytes > 0; });
+            count > 0)
+            usual_bytes = encoder_.bytes() / static_cast<std::size_t>(count);
+        std::size_t left_bytes = clamped_bytes(request_.bytes_max);
+        for (const Source* source : order_) {
+            if (!source->is_behind() || left_bytes == 0) {
+                call_.read_ahead.forget(source->key);
+                continue;
+            }
+            call_.read_ahead.expect(source->key, source->next,
+                                    std::min({share_bytes_, source->bytes_max, left_bytes}));
+            left_bytes -= std::min(left_bytes, usual_bytes);
+        }
+        call_.read_ahead.start();
     }
 
     bool has_error() const {
@@ -252,15 +274,15 @@ class Fetch {
     }
 
     bool is_satisfied() const {
-        return sources_.empty() || bytes_ >= clamped_bytes(request_.bytes_min) || has_error() ||
-               std::ranges::any_of(sources_, &Source::is_full);
+        return sources_.empty() || encoder_.bytes() >= clamped_bytes(request_.bytes_min) ||
+               has_error() || std::ranges::any_of(sources_, &Source::is_full);
     }
 
     // False at the deadline.
     bool wait_for_records(MonoTime deadline) {
         if (env_.clock.now() >= deadline) return false;
         // Records may have been committed while others were read.
-        if (bytes_ > 0 && (look() > 0 || has_error())) return true;
+        if (encoder_.bytes() > 0 && (look() > 0 || has_error())) return true;
         std::vector<Event*> events{&term().ended};
         for (const Source& source : sources_)
             events.push_back(&source.range.partition->committed());
@@ -300,14 +322,14 @@ class Fetch {
     const FetchRequest& request_;
     Env& env_;
     Result<std::shared_ptr<Term>> term_;
-    std::size_t bytes_max_;
+    FetchEncoder encoder_;
     std::span<const FetchSession::Entry> entries_ = call_.fetch_session.entries();
     std::vector<Source> sources_;  // one for each entry
-    std::size_t bytes_ = 0;
-    std::size_t dropped_bytes_ = 0;  // of records that were read and did not fit
-    std::size_t charged_bytes_ = 0;
+    std::vector<Source*> order_;   // in which they are served
+    std::size_t share_bytes_ = 0;  // a partition that has so much leaves the rest to others
+    bool is_cut_off_ =
+        false;  // a partition's first batch did not fit in a response that is large enough
     MonoTime resume_at_;  // the response is held back until then
-    ByteVector headers_;
 };
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "core/kafka/codec.h"
+#include "core/kafka/frame_part.h"
 
 namespace mortar::kafka {
 
@@ -50,7 +51,7 @@ struct LazyArray {
 
 // Record batches that are moved into a response, and not copied.
 struct Batches {
-    std::vector<ByteVector> parts = {};
+    std::vector<FramePart> parts = {};
 };
 
 // A topic of a request, and of a response. A version has either the name or the id.

@@ -24,7 +24,7 @@ struct Consumer {
         if (code != Code::NONE) return {};
         const FetchResponse response = session.finish([this](std::size_t i) {
             FetchResponse::Partition result{session.entries()[i].wanted.index, Code::NONE, end};
-            if (result.index == busy) result.batches.parts.emplace_back(1);
+            if (result.index == busy) result.batches.parts.push_back({ByteVector(1)});
             return result;
         });
         id = response.session_id;

@@ -14,8 +14,8 @@ inline ByteVector encoded(const kafka::Api& api, const kafka::MessageType& type,
     kafka::FrameParts frame;
     encode_message(type, message, version, api.encoding(version), frame);
     ByteVector bytes;
-    for (const ByteVector& part : frame.parts)
-        ByteWriter(bytes).bytes(part);
+    for (const kafka::FramePart& part : frame.parts)
+        ByteWriter(bytes).bytes(part.owned);
     ByteWriter(bytes).bytes(frame.tail);
     return bytes;
 }

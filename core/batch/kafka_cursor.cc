@@ -23,8 +23,11 @@ BatchCursor::BatchCursor(const BatchView& batch, CodecPool* pool) : batch_(batch
         set_piece(batch.messages);
         return;
     }
-    decompressor_ = pool != nullptr ? pool->take_decompressor(batch.compression)
-                                    : Decompressor::make(batch.compression);
+    if (pool != nullptr) {
+        decompressor_ = pool->take_decompressor(batch.compression);
+    } else {
+        decompressor_ = Decompressor::make(batch.compression);
+    }
     decompressor_->start(batch.messages);
 }
 

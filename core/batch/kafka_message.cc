@@ -19,10 +19,14 @@ void to_kafka_headers(ByteSpan native, ByteVector& encoded) {
 }  // namespace
 
 bool to_native_headers(ByteSpan encoded, ByteVector& native) {
+    // As many as HEADERS_BYTES_MAX can hold. Looking at millions would hold the event loop.
+    constexpr std::size_t EXAMINED_COUNT_MAX = HEADERS_BYTES_MAX / 2;
+    std::size_t examined_count = 0;
     bool is_exact = true;
     ByteWriter writer(native);
     HeaderCursor cursor(encoded);
     while (const std::optional<Header> header = cursor.next()) {
+        if (++examined_count > EXAMINED_COUNT_MAX) return false;
         const ByteSpan value = header->value.value_or(ByteSpan());
         const std::size_t at = native.size();
         if (header->name.empty() || header->name.size() > UINT8_MAX || value.size() > UINT16_MAX ||

@@ -1,6 +1,7 @@
 // What the Kafka connections of one node share.
 #pragma once
 
+#include "core/batch/compression.h"
 #include "core/fiber/quota.h"
 #include "core/kafka/controller.h"
 #include "core/kafka/fetch_session.h"
@@ -25,6 +26,8 @@ struct Node : NodeParts {
               env.rng.stream("kafka.producers").next()),
           request_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
           response_memory(std::make_shared<Quota>(groups.bytes_max)),
+          codec_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
+          rewritten_memory(std::make_shared<Quota>(groups.bytes_max)),
           fetch_sessions{groups.bytes_max / 2},
           read_ahead{2 * groups.bytes_max} {}
 
@@ -46,11 +49,16 @@ struct Node : NodeParts {
     std::shared_ptr<Quota> request_memory;
     // For large responses that the outboxes' budget does not cover.
     std::shared_ptr<Quota> response_memory;
+    CodecPool codecs;
+    // For the codecs of fibers that yield while they use them.
+    std::shared_ptr<Quota> codec_memory;
+    // For produced batches that are encoded again, until they are appended. It is claimed before codec_memory.
+    std::shared_ptr<Quota> rewritten_memory;
     FetchSessions fetch_sessions;
     ReadAheadBudget read_ahead;
     // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
     std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
-    // After a long decompression, so that the event loop serves peers between one and the next.
+    // After unpacking a large batch, so that the event loop serves peers between one and the next.
     MonoTime parsing_paused_until;
 };
 

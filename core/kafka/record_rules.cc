@@ -1,5 +1,6 @@
 #include "core/kafka/record_rules.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "core/service/setting_definitions.h"
@@ -16,12 +17,19 @@ Status check_timestamp(const RecordRules& rules, std::int64_t unix_ms, std::int6
     const std::int64_t limit = is_ahead ? rules.after_ms_max : rules.before_ms_max;
     const std::uint64_t distance = static_cast<std::uint64_t>(std::max(unix_ms, now_unix_ms)) -
                                    static_cast<std::uint64_t>(std::min(unix_ms, now_unix_ms));
-    // -1 means that the record has no timestamp.
-    if (unix_ms == -1 || limit == INT64_MAX || std::cmp_less_equal(distance, limit)) return {};
+    if (limit == INT64_MAX || std::cmp_less_equal(distance, limit)) return {};
     return breaks_setting(
         Code::INVALID_TIMESTAMP,
         "a timestamp is " + std::to_string(distance) + " ms from the leader's clock",
         is_ahead ? SETTING_TIMESTAMP_AFTER : SETTING_TIMESTAMP_BEFORE, limit);
+}
+
+std::optional<Compression> compression_of(const TopicSettings& settings) {
+    const auto type = settings.find(SETTING_COMPRESSION);
+    if (type == settings.end()) return std::nullopt;
+    const auto* name = std::ranges::find(COMPRESSION_NAMES, std::string_view(type->second));
+    if (name == COMPRESSION_NAMES.end()) return std::nullopt;
+    return static_cast<Compression>(name - COMPRESSION_NAMES.begin());
 }
 
 }  // namespace
@@ -39,35 +47,28 @@ RecordRules::RecordRules(const TopicSettings& settings) {
     in_sync_count_min = number(SETTING_IN_SYNC_REPLICAS, 1);
     const auto type = settings.find(SETTING_TIMESTAMP_TYPE);
     uses_append_time = type != settings.end() && type->second == "LogAppendTime";
+    compression = compression_of(settings);
+    if (!compression) return;
+    if (const auto level = number_setting(
+            settings, "compression." + std::string(name_of(*compression)) + ".level"))
+        compression_level = static_cast<int>(*level);
 }
 
-Status RecordRules::check(const ParsedBatch& batch, std::size_t sent_bytes,
-                          std::int64_t now_unix_ms) const {
+Status RecordRules::check(const BatchHead& head, const BatchSummary& summary,
+                          std::size_t sent_bytes, std::int64_t now_unix_ms) const {
     if (std::cmp_greater(sent_bytes, batch_bytes_max))
         return breaks_setting(Code::MESSAGE_TOO_LARGE,
                               "the batch has " + std::to_string(sent_bytes) + " bytes",
                               SETTING_BATCH_BYTES, batch_bytes_max);
-    if (batch.compression != Compression::NONE &&
-        std::cmp_greater(batch.largest_record_bytes, decompressed_bytes_max))
+    if (head.compression != Compression::NONE &&
+        std::cmp_greater(summary.largest_message_bytes, decompressed_bytes_max))
         return breaks_setting(
             Code::INVALID_RECORD,
-            "a record has " + std::to_string(batch.largest_record_bytes) + " bytes",
+            "a record has " + std::to_string(summary.largest_message_bytes) + " bytes",
             SETTING_DECOMPRESSED_BYTES, decompressed_bytes_max);
-    if (uses_append_time || std::min(before_ms_max, after_ms_max) == INT64_MAX) return {};
-    for (const Message& message : batch.messages) {
-        Status timely = check_timestamp(*this, message.timestamp_unix_ms, now_unix_ms);
-        if (!timely.ok()) return timely;
-    }
-    return {};
-}
-
-std::int64_t RecordRules::stamp(ParsedBatch& batch, std::int64_t now_unix_ms) const {
-    if (!uses_append_time) return -1;
-    for (Message& message : batch.messages) {
-        message.timestamp_unix_ms = now_unix_ms;
-        message.has_append_time = true;
-    }
-    return now_unix_ms;
+    if (uses_append_time || summary.lowest_timestamp > summary.highest_timestamp) return {};
+    const Status lowest = check_timestamp(*this, summary.lowest_timestamp, now_unix_ms);
+    return lowest.ok() ? check_timestamp(*this, summary.highest_timestamp, now_unix_ms) : lowest;
 }
 
 }  // namespace mortar::kafka

@@ -2,7 +2,8 @@
 #pragma once
 
 #include "core/base/topic_settings.h"
-#include "core/batch/kafka_batch.h"
+#include "core/batch/kafka_validation.h"
+#include "core/kafka/protocol.h"
 
 namespace mortar::kafka {
 
@@ -11,9 +12,11 @@ struct RecordRules {
     explicit RecordRules(const TopicSettings& settings);
 
     // sent_bytes: the batch as the producer encoded it. MESSAGE_TOO_LARGE, INVALID_RECORD, INVALID_TIMESTAMP.
-    Status check(const ParsedBatch& batch, std::size_t sent_bytes, std::int64_t now_unix_ms) const;
-    // Returns the time that it gave the records, or -1 if they keep the producer's.
-    std::int64_t stamp(ParsedBatch& batch, std::int64_t now_unix_ms) const;
+    Status check(const BatchHead& head, const BatchSummary& summary, std::size_t sent_bytes,
+                 std::int64_t now_unix_ms) const;
+    bool changes_codec(const BatchHead& head) const {
+        return compression && *compression != head.compression;
+    }
 
     std::int64_t batch_bytes_max = INT64_MAX;
     std::int64_t decompressed_bytes_max = INT64_MAX;  // of one record
@@ -21,6 +24,8 @@ struct RecordRules {
     std::int64_t after_ms_max = INT64_MAX;
     std::int64_t in_sync_count_min = 1;
     bool uses_append_time = false;
+    std::optional<Compression> compression;  // nothing: the producer's
+    std::optional<int> compression_level;
 };
 
 }  // namespace mortar::kafka

@@ -5,6 +5,7 @@
 
 #include "core/batch/kafka_message.h"
 #include "core/kafka/record_rules.h"
+#include "core/kafka/unpacked_batch.h"
 #include "core/service/setting_definitions.h"
 
 namespace mortar::kafka {
@@ -42,7 +43,8 @@ std::optional<std::string> default_of(const SettingDefinition& setting, const Co
 
 bool needs_storing(const RecordRules& rules, const Config& config) {
     return rules.batch_bytes_max < RAISED_MESSAGE_BYTES_MIN ||
-           std::cmp_less(rules.decompressed_bytes_max, BATCH_BYTES_MAX) || rules.uses_append_time ||
+           std::cmp_less(rules.decompressed_bytes_max, UnpackedBatch::DECOMPRESSED_BYTES_MAX) ||
+           rules.uses_append_time ||
            std::min(rules.before_ms_max, rules.after_ms_max) < INT64_MAX ||
            std::min(rules.in_sync_count_min, std::ssize(config.peers)) > majority_of(config);
 }

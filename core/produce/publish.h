@@ -93,6 +93,11 @@ class Publisher : public PartitionObserver {
     Result<Sequence> append_record(Partition& partition, Record record);
     Result<Appended> append(Partition& partition, const BatchRequest& batch,
                             const BatchVerdict& verdict);
+    // record: the fields of the first message that do not depend on its contents.
+    static Result<Appended> append_whole(Partition& partition, Record record,
+                                         const EncodedBatch& batch);
+    static Result<Appended> append_each(Partition& partition, Record record,
+                                        std::span<const BatchMessage> messages);
     void publish_duplicate(const Partition& partition, Sequence sequence, MonoTime deadline,
                            PublishCompletion&& completion);
     void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter) {

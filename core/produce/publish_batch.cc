@@ -18,24 +18,22 @@ Result<void> check_order(const BatchVerdict& verdict) {
 }  // namespace
 
 void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completion) {
-    MORTAR_ASSERT(!batch.messages.empty());
+    MORTAR_ASSERT(batch.count() > 0);
     const Result<Partition*> routed = admission_.route(batch);
     if (!routed.ok()) return completion.complete(routed.error());
     Partition& partition = **routed;
-    const BatchVerdict verdict = partition.windows().batches().check(
-        batch.origin, static_cast<std::uint32_t>(batch.messages.size()));
+    const BatchVerdict verdict = partition.windows().batches().check(batch.origin, batch.count());
     const MonoTime now = env_.clock.recent();
     const MonoTime deadline = now + batch.timeout;
     if (verdict.kind == BatchVerdict::Kind::DUPLICATE)
         return publish_duplicate(partition, verdict.last, deadline, std::move(completion));
     const Result<Appended> appended = append(partition, batch, verdict);
     if (!appended.ok()) return completion.complete(appended.error());
-    backlog_pace_.on_published(now, appended->bytes, waiters_.count(), batch.messages.size());
+    backlog_pace_.on_published(now, appended->bytes, waiters_.count(), batch.count());
     wait_for_commit(partition,
                     {std::move(completion), appended->sequence, now, deadline, appended->bytes});
 }
 
-// Nothing suspends here, so no other record comes between those of the batch, and the log cannot fail between them.
 Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchRequest& batch,
                                               const BatchVerdict& verdict) {
     MORTAR_TRY(admission_.check_room(partition, batch.stored_bytes()));
@@ -46,15 +44,45 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchR
     record.producer_id = batch.origin.producer_id;
     record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
     record.leader_epoch = term_.leader_epoch;
+    if (record.producer_id != ProducerId(0)) record.producer_seq = verdict.first_seq;
+    Result<Appended> appended = batch.whole ? append_whole(partition, record, *batch.whole)
+                                            : append_each(partition, record, batch.messages);
+    if (!appended.ok())
+        return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
+    if (term_.pace != nullptr) term_.pace->on_appended(appended->bytes);
+    return appended;
+}
+
+Result<Publisher::Appended> Publisher::append_whole(Partition& partition, Record record,
+                                                    const EncodedBatch& batch) {
+    ByteVector extensions;
+    if (const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
+        latest > record.timestamp_unix_ms)
+        append_latest_time(extensions, latest);
+    if (const std::uint64_t latest = partition.latest_event_time_in(record.leader_epoch);
+        latest > batch.latest_event_unix_ms)
+        append_latest_event_time(extensions, latest);
+    record.kind = RecordKind::KAFKA_BATCH;
+    record.span = batch.count;
+    record.value = batch.value;
+    record.extensions = extensions;
+    const Sequence last = MORTAR_TRY(partition.append(record));
+    return Appended{last, static_cast<std::uint32_t>(record_bytes(record))};
+}
+
+// Nothing suspends here, so no other record comes between those of the batch, and the log cannot fail between them.
+Result<Publisher::Appended> Publisher::append_each(Partition& partition, Record record,
+                                                   std::span<const BatchMessage> messages) {
+    const ProducerSeq first_seq = record.producer_seq;
     const std::uint64_t latest_time = partition.latest_time_in(record.leader_epoch);
     std::uint64_t latest_event = partition.latest_event_time_in(record.leader_epoch);
     ByteVector extensions;
     Appended appended;
-    for (std::uint32_t index = 0; index < batch.messages.size(); ++index) {
-        const BatchMessage& message = batch.messages[index];
+    for (std::uint32_t index = 0; index < messages.size(); ++index) {
+        const BatchMessage& message = messages[index];
         BatchMark mark = message.mark;
         mark.index = index;
-        mark.is_last = index + 1 == batch.messages.size();
+        mark.is_last = index + 1 == messages.size();
         if (mark.event_unix_ms > 0)
             latest_event = std::max(latest_event, static_cast<std::uint64_t>(mark.event_unix_ms));
         mark.latest_event_unix_ms = latest_event;
@@ -62,18 +90,15 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchR
         append_batch_mark(extensions, mark, record.timestamp_unix_ms);
         ByteWriter(extensions).bytes(message.extensions);
         if (record.timestamp_unix_ms < latest_time) append_latest_time(extensions, latest_time);
-        if (record.producer_id != ProducerId(0))
-            record.producer_seq = verdict.first_seq.plus(index);
+        if (record.producer_id != ProducerId(0)) record.producer_seq = first_seq.plus(index);
         record.key = message.key;
         record.value = message.value;
         record.extensions = extensions;
         const Result<Sequence> sequence = partition.append(record);
         MORTAR_ASSERT(sequence.ok() || index == 0);
-        if (!sequence.ok())
-            return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
+        if (!sequence.ok()) return sequence.error();
         appended = {*sequence, appended.bytes + static_cast<std::uint32_t>(record_bytes(record))};
     }
-    if (term_.pace != nullptr) term_.pace->on_appended(appended.bytes);
     return appended;
 }
 

@@ -38,13 +38,28 @@ struct BatchMessage {
     BatchMark mark;  // the Publisher sets its place in the batch, and the latest event time
 };
 
+// The value of a KAFKA_BATCH record, which the caller has validated. It needs storage format 4.
+struct EncodedBatch {
+    ByteSpan value;
+    std::uint32_t count = 0;
+    std::uint64_t latest_event_unix_ms = 0;  // its maximum timestamp, or 0 if that is negative
+
+    // At most so much is appended.
+    std::size_t stored_bytes() const;
+};
+
 // Its messages get consecutive sequences, and are committed together or not at all. Its bytes are borrowed only for the call.
 struct BatchRequest {
-    PartitionKey key;
-    BatchOrigin origin;
-    std::span<const BatchMessage> messages;  // at least one, each within the limits of a record
+    PartitionKey key = {};
+    BatchOrigin origin = {};
+    // It has either messages, each within the limits of a record, or one value that holds them all.
+    std::span<const BatchMessage> messages = {};
+    std::optional<EncodedBatch> whole = {};
     Duration timeout = {};  // from its append to its commit; QUORUM_TIMEOUT if that is more
 
+    std::uint32_t count() const {
+        return whole ? whole->count : static_cast<std::uint32_t>(messages.size());
+    }
     // At most so much is appended.
     std::size_t stored_bytes() const;
 };

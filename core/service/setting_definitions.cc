@@ -23,10 +23,15 @@ constexpr SettingDefinition choice(std::string_view name, std::string_view defau
 
 constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
     enforced({"cleanup.policy", SettingType::LIST, "delete"}, "Only delete is supported."),
-    {"compression.gzip.level", SettingType::INT, "-1", -1, 9},
-    {"compression.lz4.level", SettingType::INT, "9", 1, 17},
-    choice("compression.type", "uncompressed", "producer, uncompressed, gzip, snappy, lz4, zstd"),
-    {"compression.zstd.level", SettingType::INT, "3", -131072, 22},
+    enforced({"compression.gzip.level", SettingType::INT, "-1", -1, 9},
+             "The level if compression.type is gzip."),
+    enforced({"compression.lz4.level", SettingType::INT, "9", 1, 17},
+             "The level if compression.type is lz4."),
+    enforced(
+        choice(SETTING_COMPRESSION, "producer", "producer, uncompressed, gzip, snappy, lz4, zstd"),
+        "The codec in which storage format 4 keeps the batches of Kafka producers."),
+    enforced({"compression.zstd.level", SettingType::INT, "3", -131072, 22},
+             "The level if compression.type is zstd."),
     {"delete.retention.ms", SettingType::LONG, "86400000"},
     {"errors.deadletterqueue.group.enable", SettingType::BOOLEAN, "false"},
     {"file.delete.delay.ms", SettingType::LONG, "60000"},

@@ -12,6 +12,7 @@
 namespace mortar {
 
 inline constexpr const char* SETTING_BATCH_BYTES = "max.message.bytes";
+inline constexpr const char* SETTING_COMPRESSION = "compression.type";
 inline constexpr const char* SETTING_DECOMPRESSED_BYTES = "max.decompressed.message.bytes";
 inline constexpr const char* SETTING_TIMESTAMP_TYPE = "message.timestamp.type";
 inline constexpr const char* SETTING_TIMESTAMP_BEFORE = "message.timestamp.before.max.ms";

@@ -265,6 +265,10 @@ Result<void> Broker::listen() {
     return {};
 }
 
+std::string Broker::kafka_address() const {
+    return parts_->kafka_ports.empty() ? "" : parts_->kafka_ports.front().advertised;
+}
+
 Result<void> Broker::recover(Fiber& fiber) {
     parts_->storage.journal().set_features(parts_->folder->features());
     MORTAR_TRY(parts_->storage.open_metadata(fiber));

@@ -91,6 +91,9 @@ class Broker : public AdminState {
     bool is_ready() const { return ready_; }
     // Once ready; the ports are those really bound.
     const std::string& client_address() const { return client_address_; }
+    const std::string& admin_address() const { return admin_address_; }
+    // What the first Kafka listener advertises; empty if there is none.
+    std::string kafka_address() const;
     // Once ready. Connections whose token is not among them any more are closed.
     void set_token_digests(std::vector<Sha256Digest> digests);
     std::size_t token_digest_count() const;

@@ -187,7 +187,6 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
         options.console_scripts = mortar::CONSOLE_SCRIPTS;
         options.client_script = mortar::CLIENT_SCRIPT;
         tls.install(options);
-        if (test_mode != nullptr) test_mode->install(options, env.env().net);
         options.on_ready = [&] {
             // To whom started us, when it asked for that; else nothing happens.
             sd_notify(0, "READY=1");

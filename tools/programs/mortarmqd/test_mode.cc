@@ -25,29 +25,17 @@ std::string connectable_address(const std::string& bound) {
     return fmt::format("{}:{}", address.host == "::" ? "[::1]" : "127.0.0.1", address.port);
 }
 
+// In one write, so that a reader of the first line finds all three.
+bool print_addresses(const Config& config, const Broker& broker) {
+    const bool has_tls = !config.tls_cert_file.empty() && config.tls_admin != "off";
+    const std::string lines =
+        fmt::format("MORTARMQ_ADDR={}\nKAFKA_BOOTSTRAP_SERVERS={}\nMORTARMQ_CONSOLE_URL={}://{}/\n",
+                    connectable_address(broker.client_address()), broker.kafka_address(),
+                    has_tls ? "https" : "http", connectable_address(broker.admin_address()));
+    return std::fputs(lines.c_str(), stdout) >= 0 && std::fflush(stdout) == 0;
+}
+
 }  // namespace
-
-// Remembers the address that its first listener was bound to.
-class TestMode::PortRecorder : public Net {
-  public:
-    explicit PortRecorder(Net& net) : net_(net) {}
-
-    const std::string& bound() const { return bound_; }
-
-    Result<std::unique_ptr<Listener>> listen(const std::string& address) override {
-        Result<std::unique_ptr<Listener>> listener = net_.listen(address);
-        if (listener.ok() && bound_.empty()) bound_ = bound_address(address, (*listener)->port());
-        return listener;
-    }
-    Result<std::unique_ptr<Conn>> connect(Fiber& fiber, const std::string& address,
-                                          MonoTime deadline) override {
-        return net_.connect(fiber, address, deadline);
-    }
-
-  private:
-    Net& net_;
-    std::string bound_;
-};
 
 TestMode::TestMode() : parent_(::getppid()) {
     // The parent's pipes close with it, and the data must still be removed.
@@ -75,16 +63,6 @@ Result<std::string> TestMode::create_data_dir() {
     return path;
 }
 
-void TestMode::install(BrokerOptions& options, Net& plain_net) {
-    const auto record = [&plain_net](Net*& net) {
-        auto recorder = std::make_unique<PortRecorder>(net == nullptr ? plain_net : *net);
-        net = recorder.get();
-        return recorder;
-    };
-    kafka_ = record(options.nets.kafka);
-    admin_ = record(options.nets.admin);
-}
-
 void TestMode::run(Fiber& fiber, Env env, const Config& config, Broker& broker) const {
     if (!print_addresses(config, broker)) return broker.stop();
     while (::getppid() == parent_) {
@@ -92,18 +70,6 @@ void TestMode::run(Fiber& fiber, Env env, const Config& config, Broker& broker) 
     }
     env.log.info("parent_ended");
     broker.stop();
-}
-
-// In one write, so that a reader of the first line finds all three.
-bool TestMode::print_addresses(const Config& config, const Broker& broker) const {
-    const std::vector<KafkaListenerConfig> kafka = all_kafka_listeners(config);
-    const bool has_tls = !config.tls_cert_file.empty() && config.tls_admin != "off";
-    const std::string lines = fmt::format(
-        "MORTARMQ_ADDR={}\nKAFKA_BOOTSTRAP_SERVERS={}\nMORTARMQ_CONSOLE_URL={}://{}/\n",
-        connectable_address(broker.client_address()),
-        kafka.empty() ? "" : advertised_kafka_address(config, kafka.front(), kafka_->bound()),
-        has_tls ? "https" : "http", connectable_address(admin_->bound()));
-    return std::fputs(lines.c_str(), stdout) >= 0 && std::fflush(stdout) == 0;
 }
 
 }  // namespace mortar

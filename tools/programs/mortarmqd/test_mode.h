@@ -4,7 +4,6 @@
 
 #include <sys/types.h>
 
-#include <memory>
 #include <string>
 
 #include "core/broker.h"
@@ -21,20 +20,12 @@ class TestMode {
 
     // In TMPDIR, or else in /tmp. Errors: IO_ERROR.
     Result<std::string> create_data_dir();
-    // Call after TlsPorts::install.
-    void install(BrokerOptions& options, Net& plain_net);
     // Prints the addresses of the ready broker, and stops it when the parent has ended.
     void run(Fiber& fiber, Env env, const Config& config, Broker& broker) const;
 
   private:
-    class PortRecorder;
-
-    bool print_addresses(const Config& config, const Broker& broker) const;
-
     pid_t parent_;
     std::string data_dir_;
-    std::unique_ptr<PortRecorder> kafka_;
-    std::unique_ptr<PortRecorder> admin_;
 };
 
 }  // namespace mortar

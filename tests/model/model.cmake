@@ -123,3 +123,9 @@ add_storage_test(batches whole_append_is_needed "" NO_WHOLE_APPEND has_no_fragme
 add_storage_test(batches rounding_is_needed "" NO_ROUNDING commits_whole)
 add_storage_test(batches unrounded_commit_loses_a_record ONLY=keeps_committed NO_ROUNDING keeps_committed)
 add_storage_test(batches truncation_is_needed ONLY=has_no_fragment NO_TRUNCATION has_no_fragment)
+
+# The model of diverged logs with different record boundaries.
+add_storage_test(boundaries holds "")
+add_storage_test(boundaries whole_trim_is_needed "" NO_WHOLE_TRIM keeps_whole)
+add_storage_test(boundaries whole_truncation_is_needed "" NO_WHOLE_TRUNCATION keeps_whole)
+add_storage_test(boundaries source_fit_is_needed "" NO_SOURCE_FIT keeps_whole)

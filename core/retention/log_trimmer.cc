@@ -45,6 +45,12 @@ std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log)
 
 namespace {
 
+// A batch stays whole until its last message is removed. through: committed.
+Result<Sequence> last_record_end(Fiber& fiber, PartitionLog& log, Sequence through) {
+    const RecordBytes record = MORTAR_TRY(log.read_bytes(fiber, through, through, 1));
+    return record.last == through ? through : Sequence(record.first.value - 1);
+}
+
 // Each segment costs the same syncs, so a node that falls behind catches up by making larger ones.
 std::uint64_t next_segment_bytes(const Topic& topic, std::size_t partition,
                                  const PartitionLog& log) {
@@ -118,14 +124,14 @@ void LogTrimmer::find_jobs(Fiber& fiber) {
     }
     std::optional<PartitionKey> overdue;
     for (const TopicId topic_id : agenda_.take_due(metadata_.catalog(), env_.clock.now())) {
-        if (const std::optional<PartitionKey> key = visit(topic_id)) overdue = key;
+        if (const std::optional<PartitionKey> key = visit(fiber, topic_id)) overdue = key;
         env_.scheduler.yield_if_due(fiber);
     }
     if (overdue && !overdue_) env_.log.warn("trim_overdue", {{"log", log_name(*overdue)}});
     overdue_ = overdue;
 }
 
-std::optional<PartitionKey> LogTrimmer::visit(TopicId topic_id) {
+std::optional<PartitionKey> LogTrimmer::visit(Fiber& fiber, TopicId topic_id) {
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     if (topic == nullptr) {
         progress_.erase(topic_id);
@@ -164,7 +170,7 @@ std::optional<PartitionKey> LogTrimmer::visit(TopicId topic_id) {
             (progress.start < progress.through && !progress.is_weighed_at_rest))
             agenda_.add(topic_id);
     }
-    if (const MonoTime due = sizes_.check(*topic, windows_bytes); due != NEVER)
+    if (const MonoTime due = sizes_.check(fiber, *topic, windows_bytes); due != NEVER)
         agenda_.add(topic_id, due);
     return overdue;
 }
@@ -321,6 +327,7 @@ Result<std::optional<std::uint64_t>> LogTrimmer::weigh_split(Fiber& fiber, const
                                     ? small_segment_bytes(*log)
                                     : std::min(WORTHWHILE_TRIM_BYTES, log->segment_max_bytes() / 4);
     if (removed < std::max(needed, least)) return NO_SPLIT;
+    job.progress->split_through = MORTAR_TRY(last_record_end(fiber, *log, job.progress->through));
     return std::optional(kept);
 }
 
@@ -333,7 +340,8 @@ Result<std::uint64_t> LogTrimmer::split(Fiber& fiber, const Job& job) {
         if (copying_bytes_ > 0) return 0;  // the next job tries again
         return make_error(ErrorCode::NO_SPACE, "no room to copy the rest of a segment");
     }
-    if (progress.trimmer.is_idle() && !progress.trimmer.request(progress.through, TrimAt::RECORD)) {
+    if (progress.trimmer.is_idle() &&
+        !progress.trimmer.request(progress.split_through, TrimAt::RECORD)) {
         progress.paused_until = deadline_after(env_.clock, interval_);
         return 0;
     }

@@ -53,6 +53,7 @@ class LogTrimmer {
         MonoTime paused_until;
         MonoTime awaited_since = NEVER;
         MonoTime overdue_at = NEVER;
+        Sequence split_through;         // the last end of a record up to `through`
         std::uint64_t split_bytes = 0;  // that the trimmer's split will copy
         bool has_job = false;           // then only the job changes this struct
         bool is_trimmed = false;        // as far as whole segments allow
@@ -68,7 +69,7 @@ class LogTrimmer {
 
     void find_jobs(Fiber& fiber);
     // Returns an overdue partition, if there is one.
-    std::optional<PartitionKey> visit(TopicId topic_id);
+    std::optional<PartitionKey> visit(Fiber& fiber, TopicId topic_id);
     bool has_work(const Partition& partition, Sequence through, Progress& progress);
     void run_jobs(Fiber& fiber);
     void on_job_ended(const Job& job, const Result<std::uint64_t>& freed);

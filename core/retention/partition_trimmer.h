@@ -17,7 +17,7 @@ namespace mortar {
 
 enum class TrimAt : std::uint8_t {
     SEGMENT,  // only whole segments go
-    RECORD,   // the rest of a segment is copied
+    RECORD,   // the position is the end of a record, and the rest of its segment is copied
 };
 
 class PartitionTrimmer {

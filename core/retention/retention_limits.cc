@@ -76,7 +76,8 @@ Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic)
         });
         if (window_bytes > 0) fiber.scheduler().yield_if_due(fiber);
     }
-    return plan_size_limit(pieces, topic.retention.policy.max_bytes, window_bytes);
+    return plan_size_limit(pieces, topic.retention.policy.max_bytes, window_bytes,
+                           partition_bytes_min(topic));
 }
 
 std::optional<TopicAged> RetentionLimits::next_age(const Topic& topic) {

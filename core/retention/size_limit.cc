@@ -4,11 +4,20 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/meta/catalog.h"
 
 namespace mortar {
 
+std::uint64_t partition_bytes_min(const Topic& topic) {
+    if (!topic.settings.contains(SETTING_RETENTION_BYTES)) return 0;
+    const std::uint64_t share = topic.retention.policy.max_bytes / topic.partition_count;
+    // The sizes of segments include padding and preallocated space, which Kafka does not count.
+    return share + share / 8;
+}
+
 std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,
-                                      std::uint64_t max_bytes, std::uint64_t other_bytes) {
+                                      std::uint64_t max_bytes, std::uint64_t other_bytes,
+                                      std::uint64_t kept_bytes_min) {
     std::priority_queue<std::pair<std::uint64_t, std::size_t>> largest;  // size and partition
     std::uint64_t total = 0;
     for (std::size_t partition = 0; partition < segments.size(); ++partition) {
@@ -28,6 +37,7 @@ std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExten
         MORTAR_ASSERT(oldest.size_bytes <= size && size <= total);
         // One large message can be far larger than the limit.
         if (total - oldest.size_bytes < max_bytes - max_bytes / 4) continue;
+        if (size - oldest.size_bytes < kept_bytes_min) continue;
         through[partition] = oldest.last;
         total -= oldest.size_bytes;
         largest.emplace(size - oldest.size_bytes, partition);

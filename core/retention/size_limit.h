@@ -7,10 +7,16 @@
 
 namespace mortar {
 
+struct Topic;
+
+// What each partition keeps because the limit was set as Kafka's retention.bytes, which is a minimum. 0 for a native limit.
+std::uint64_t partition_bytes_min(const Topic& topic);
+
 // segments: of each partition, oldest first, and oversized ones in pieces. Returns the last sequence to remove from each, or 0.
 // The largest partitions shrink first, so a quiet partition keeps its messages. A partition's last segment always stays.
-// Messages make room for the other_bytes of the topic, but keep three quarters of the limit.
+// Messages make room for the other_bytes of the topic, but keep three quarters of the limit, and kept_bytes_min in each partition.
 std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,
-                                      std::uint64_t max_bytes, std::uint64_t other_bytes = 0);
+                                      std::uint64_t max_bytes, std::uint64_t other_bytes = 0,
+                                      std::uint64_t kept_bytes_min = 0);
 
 }  // namespace mortar

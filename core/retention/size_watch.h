@@ -1,6 +1,7 @@
 // SizeWatch finds the topics whose size limit this node does not keep, whatever the cause: a hold, a leader that cannot decide, a
 // failing trim or large producer windows. Only messages that are GRACE old count, so a high rate alone does not exceed a limit.
-// Suspends: nothing.
+// Nor does the oldest batch of a partition, which cannot be divided.
+// Suspends: check, to load an index.
 #pragma once
 
 #include <map>
@@ -19,7 +20,7 @@ class SizeWatch {
     SizeWatch(Env& env, PartitionTable& partitions) : env_(env), partitions_(partitions) {}
 
     // All of the topic's partitions exist. windows_bytes: in their start files. Returns when to check it again, or NEVER.
-    MonoTime check(const Topic& topic, std::uint64_t windows_bytes);
+    MonoTime check(Fiber& fiber, const Topic& topic, std::uint64_t windows_bytes);
     void forget(TopicId topic_id);
     std::size_t exceeded_count() const { return exceeded_.size(); }
 
@@ -29,6 +30,10 @@ class SizeWatch {
         std::vector<Sequence> ends;  // by partition
     };
 
+    // topic: a copy, because the catalog may change meanwhile.
+    void review(Fiber& fiber, const Topic& topic, std::uint64_t message_bytes,
+                std::uint64_t windows_bytes);
+    Result<std::uint64_t> indivisible_bytes(Fiber& fiber, const Topic& topic) const;
     std::vector<Sequence> ends_of(const Topic& topic) const;
     std::uint64_t bytes_through(TopicId topic_id, const std::vector<Sequence>& ends) const;
 

@@ -146,6 +146,14 @@ TEST(SizeLimit, takes_from_the_largest_partition_and_keeps_each_last_segment) {
     EXPECT_EQ(plan_size_limit(segments, 1), (std::vector{Sequence(20), Sequence(5)}));
 }
 
+TEST(SizeLimit, takes_no_partition_below_its_minimum) {
+    const std::vector<SegmentExtent> each = {
+        {Sequence(10), 100}, {Sequence(20), 100}, {Sequence(30), 100}};
+    EXPECT_EQ(plan_size_limit({each, each}, 300), (std::vector{Sequence(10), Sequence(20)}));
+    EXPECT_EQ(plan_size_limit({each, each}, 300, 0, 150),
+              (std::vector{Sequence(10), Sequence(10)}));
+}
+
 TEST(SizeLimit, keeps_a_segment_that_holds_most_of_what_fits) {
     EXPECT_EQ(plan_size_limit({{{Sequence(40), 800}, {Sequence(41), 20}}}, 256),
               std::vector{Sequence(0)});

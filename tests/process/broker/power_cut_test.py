@@ -4,7 +4,8 @@
 usage: power_cut_test.py BIN_DIRECTORY ext4|xfs [ROUNDS]
 
 The file system is on a loop device, and is shut down without writing its log or any cached page. That needs root, and does not
-cover a drive's own cache. Every other cut comes while a journal file is being reused.
+cover a drive's own cache. Every other cut comes while a journal file is being reused. A native producer and a Kafka producer of
+compressed batches write to the same partitions.
 """
 
 import contextlib
@@ -17,11 +18,15 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
+import install_clients
 import reused_journal
-from local_broker import LocalBroker
+from local_broker import LocalBroker, free_ports
 
 FS_IOC_SHUTDOWN, WITHOUT_LOG_FLUSH = 0x8004587D, 2
 SKIPPED = 77
+CODECS = ("zstd", "lz4", "gzip", "snappy")
+KAFKA_ADDRESS = f"127.0.0.1:{free_ports(1)[0]}"
 
 
 @contextlib.contextmanager
@@ -47,27 +52,43 @@ def value_of(line):
     return f"{line} " + "x" * (line * 37 % 4000)
 
 
-def publish_until_cut(broker, partition_count, awaits_reuse):
+@contextlib.contextmanager
+def running(command, **options):
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def rows_of(path):
+    return [row.split() for row in path.read_text().split("\n")[:-1]]
+
+
+def publish_until_cut(broker, partition_count, awaits_reuse, codec):
     """Returns the acknowledged values by partition and sequence."""
     broker.cli("topics", "create", "t", "--partitions", str(partition_count))
-    acks = broker.root / "acks"
+    acks, kafka_acks = broker.root / "acks", broker.root / "kafka_acks"
     acks.write_text("")
     least_ack_bytes = random.randrange(1, 100_000)
     command = [broker.programs / "mortarmq", "--addr", broker.address, "produce", "t", "--key-sep", ":", "--ack-log", acks]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL, bufsize=0) as producer:
-        try:
-            line = 1
-            while acks.stat().st_size < least_ack_bytes or (awaits_reuse and not reused_journal.is_reusing(broker.data)):
-                count = random.randrange(1, 1000)
-                producer.stdin.write("".join(f"{each}:{value_of(each)}\n" for each in range(line, line + count)).encode())
-                line += count
-            (broker.data.parent / "unsynced").write_text("unsynced")
-            cut_power(broker.data.parent)
-            broker.stop()
-        finally:
-            producer.kill()
-    rows = (row.split("\t") for row in acks.read_text().split("\n")[:-1])
-    return {(row[0], row[1]): value_of(int(row[2])) for row in rows}
+    kafka_command = [*install_clients.DRIVER_COMMANDS["confluent_kafka"](), "produce", KAFKA_ADDRESS, "t", "enable.idempotence=true",
+                     f"compression.type={codec}", "queue.buffering.max.messages=0"]
+    with kafka_acks.open("w") as output, running(command) as producer, running(kafka_command, stdout=output) as kafka_producer:
+        line = 1
+        while (min(acks.stat().st_size, kafka_acks.stat().st_size) < least_ack_bytes
+               or (awaits_reuse and not reused_journal.is_reusing(broker.data))):
+            lines = range(line, line + random.randrange(1, 1000))
+            producer.stdin.write("".join(f"{each}:{value_of(each)}\n" for each in lines).encode())
+            kafka_producer.stdin.write("".join(f"kafka{each}{'x' * 100}\n" for each in lines).encode())
+            line = lines.stop
+        (broker.data.parent / "unsynced").write_text("unsynced")
+        cut_power(broker.data.parent)
+        broker.stop()
+    native = {(row[0], row[1]): value_of(int(row[2])) for row in rows_of(acks)}
+    kafka = {(partition, str(int(offset) + 1)): value for _, partition, offset, value in rows_of(kafka_acks)}
+    assert native.keys().isdisjoint(kafka), "two messages got the same sequence"
+    return native | kafka
 
 
 def verify(broker, acknowledged):
@@ -91,9 +112,10 @@ def run(broker, file_system, rounds):
     lossy_count = 0
     for number in range(rounds):
         with mounted(broker):
-            broker.start(**reused_journal.SETTINGS)
+            broker.start(**reused_journal.SETTINGS, listen_kafka=KAFKA_ADDRESS)
             awaits_reuse = number % 2 == 0
-            acknowledged = publish_until_cut(broker, 32 if awaits_reuse else random.choice([1, 4, 256]), awaits_reuse)
+            partition_count = 32 if awaits_reuse else random.choice([1, 4, 256])
+            acknowledged = publish_until_cut(broker, partition_count, awaits_reuse, CODECS[number % len(CODECS)])
         with mounted(broker):
             unsynced = broker.data.parent / "unsynced"
             lossy_count += not unsynced.exists() or unsynced.read_text() != "unsynced"

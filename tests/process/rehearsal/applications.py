@@ -16,6 +16,8 @@ UNACKNOWLEDGED_MAX = 10_000
 # The driver of each Kafka client, and the settings of its producer.
 KAFKA_CLIENTS = {
     "librdkafka": ("confluent_kafka", []),
+    "librdkafka-lz4": ("confluent_kafka", ["compression.type=lz4"]),
+    "librdkafka-zstd": ("confluent_kafka", ["compression.type=zstd"]),
     # librdkafka sends one partition in a request, in an almost random order. At this producer's share of the links, a few of its 64
     # wait for over five minutes, also with Apache Kafka. Without that deadline, nothing excuses a failed or doubled record.
     "librdkafka-idempotent": ("confluent_kafka", ["enable.idempotence=true", "message.timeout.ms=0"]),
@@ -63,7 +65,7 @@ class Producer(Application):
     def __init__(self, cluster, topic, audit, client, index):
         super().__init__(f"{topic}.producer{index}.{client}", cluster, audit)
         self.index, self.sent, self.stopping = index, 0, threading.Event()
-        self.is_idempotent = client != "librdkafka"
+        self.is_idempotent = client in ("native", "franz-go", "librdkafka-idempotent")
         settings = KAFKA_CLIENTS[client][1] if client in KAFKA_CLIENTS else []
         self.start(client, ["produce", topic, "--ack-log", "/dev/stdout"], ["produce", cluster.bootstrap, topic, *settings])
         in_thread(self.feed)

@@ -8,7 +8,7 @@ from array import array
 
 PRODUCERS_MAX = 16
 PADDING_BYTES = 2000
-# Random, so that a client's compression does not lighten the load.
+# Random, so that a client's compression removes little but the key, which repeats the value.
 PADDING = base64.b64encode(random.Random(1).randbytes(3 << 20))
 UNKNOWN = -1
 # A broker may still store the requests of a connection for this long after the client has given it up.

@@ -26,8 +26,8 @@ DRAIN_S_MAX = 330
 PATIENCE_S = 90
 LACKING = 77
 HELP = f"""
-librdkafka, franz-go and native producers send as fast as they can. They have default settings, except for one librdkafka
-producer that is idempotent and has no message timeout. After each {FAULT_INTERVAL_S} s without a fault,
+librdkafka, franz-go and native producers send as fast as they can. They have default settings, except for two librdkafka
+producers that compress, and one that is idempotent and has no message timeout. After each {FAULT_INTERVAL_S} s without a fault,
 a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
 
   - a record is refused, lost, altered or not delivered, or an idempotent producer's is doubled or reordered;
@@ -48,7 +48,7 @@ class Rehearsal:
         self.cluster, self.options, self.began_at = cluster, options, time.time()
         self.violations = collections.Counter()
         self.queues = [
-            Queue("bulk", 4, producers=["librdkafka"] * 3, consumers=["native", "librdkafka"]),
+            Queue("bulk", 4, producers=["librdkafka", "librdkafka-lz4", "librdkafka-zstd"], consumers=["native", "librdkafka"]),
             Queue("wide", 64, producers=["franz-go", "librdkafka-idempotent"], consumers=["native", "franz-go"]),
             Queue("jobs", 16, producers=["native"] * 2, consumers=["native"])]
         self.capped = [Capped("capped", 1, producers=["native", "franz-go"])]

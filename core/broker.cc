@@ -295,8 +295,8 @@ std::uint16_t Broker::format_max() const {
 
 void Broker::build_maintenance() {
     NodeStorage& storage = parts_->storage;
-    parts_->converter = std::make_unique<FormatConverter>(env_, *parts_->folder,
-                                                          *storage.metadata(), storage.journal());
+    parts_->converter = std::make_unique<FormatConverter>(
+        env_, *parts_->folder, *storage.metadata(), storage.journal(), format_max());
     parts_->trimmer = std::make_unique<LogTrimmer>(
         env_, *storage.metadata(), *storage.partitions(), storage.journal(),
         options_.retention_interval, [this](PartitionKey key, Sequence sequence) {
@@ -327,7 +327,7 @@ void Broker::build_maintenance() {
 void Broker::start_maintenance() {
     BrokerParts& parts = *parts_;
     parts.maintaining.spawn("broker.format",
-                            [this](Fiber& fiber) { parts_->converter->run(fiber, format_max()); });
+                            [&parts](Fiber& fiber) { parts.converter->run(fiber); });
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
     parts.maintaining.spawn("broker.arrivals",
                             [&parts](Fiber& fiber) { parts.arrivals->run(fiber); });
@@ -340,6 +340,7 @@ void Broker::build_replica() {
     BrokerParts& parts = *parts_;
     const Config& config = options_.config;
     LeaderOffice::Options office;
+    office.message_cache_bytes = parts.memory.message_cache_bytes;
     office.delivery.delivery_max_attempts = config.delivery_max_attempts;
     office.delivery.delivery_lease = milliseconds(config.delivery_lease_ms);
     office.delivery.poll_max_wait = milliseconds(config.poll_max_wait_ms);
@@ -375,6 +376,9 @@ void Broker::build_replica() {
         replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
         replica.sample_space = std::bind_front(&DiskMonitor::sample_soon, parts.monitor.get());
     }
+    if (parts.converter != nullptr)
+        replica.await_format =
+            std::bind_front(&FormatConverter::await_format, parts.converter.get());
     peer::PeerLinksOptions links;
     links.key = parts.peer_key;
     links.identity.node_id = config.node_id;

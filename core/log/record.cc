@@ -22,7 +22,6 @@ std::uint16_t flags_of(RecordKind kind, std::size_t key_bytes, std::size_t exten
 
 struct FixedPart {
     std::uint32_t record_len = 0;
-    std::uint32_t crc = 0;
     std::uint16_t flags = 0;
     std::uint16_t key_len = 0;
     std::uint32_t value_len = 0;
@@ -37,7 +36,7 @@ struct FixedPart {
     explicit FixedPart(ByteSpan bytes) {
         ByteReader reader(bytes.first(RECORD_FIXED_BYTES));
         record_len = reader.u32();
-        crc = reader.u32();
+        (void)reader.u32();  // the checksum
         flags = reader.u16();
         key_len = reader.u16();
         value_len = reader.u32();
@@ -128,6 +127,15 @@ std::uint64_t unverified_span(ByteSpan bytes) {
 }
 
 Result<Record> parse_record(ByteSpan bytes) {
+    Result<Record> record = parse_unverified_record(bytes);
+    if (!record.ok()) return record;
+    const ByteSpan checked = bytes.first(record_bytes(*record)).subspan(CHECKED_OFFSET);
+    if (crc32c(checked) != load_be<std::uint32_t>(bytes.data() + CRC_FIELD_OFFSET))
+        record = make_error(ErrorCode::CHECKSUM_MISMATCH, "crc32c");
+    return record;
+}
+
+Result<Record> parse_unverified_record(ByteSpan bytes) {
     if (bytes.size() < RECORD_LEN_FIELD_BYTES) return make_error(ErrorCode::TORN_TAIL, "no length");
     const std::uint32_t record_len = load_be<std::uint32_t>(bytes.data());
     if (record_len == 0) return make_error(ErrorCode::TORN_TAIL, "record_len 0");
@@ -143,9 +151,6 @@ Result<Record> parse_record(ByteSpan bytes) {
         return make_error(ErrorCode::CHECKSUM_MISMATCH, what);
     }
     const ByteSpan all = bytes.first(RECORD_LEN_FIELD_BYTES + record_len);
-    if (crc32c(all.subspan(CHECKED_OFFSET)) != fixed.crc) {
-        return make_error(ErrorCode::CHECKSUM_MISMATCH, "crc32c");
-    }
     Record record;
     record.sequence = Sequence(fixed.sequence);
     record.producer_id = ProducerId(fixed.producer_id);

@@ -76,6 +76,8 @@ void encode_record_at(MutableByteSpan into, const Record& record);
 void encode_record(ByteVector& into, const Record& record);
 // The record at the front of bytes; its size is record_bytes(record).
 Result<Record> parse_record(ByteSpan bytes);
+// The same without the checksum, for records that are verified elsewhere.
+Result<Record> parse_unverified_record(ByteSpan bytes);
 // Could a record start here? Looks at the fixed part only, at no checksum: a cheap filter before parse_record.
 // False when bytes are fewer than the fixed part.
 bool looks_like_record(ByteSpan bytes);

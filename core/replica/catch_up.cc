@@ -230,6 +230,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence 
     };
     MORTAR_TRY(check_space(0));
     FetchedRecords fetched = MORTAR_TRY(reader.fetch(fiber, from, through, fetching_count()));
+    if (await_format_) MORTAR_TRY(await_format_(fiber, key, fetched.bytes));
     // The fetches of other logs may have taken the space meanwhile.
     MORTAR_TRY(check_space(fetched.bytes.size()));
     if (space_ != nullptr) space_->on_accepted(fetched.bytes.size());
@@ -270,10 +271,8 @@ Result<void> CatchUp::fetch_through(Fiber& fiber, PartitionKey key, const CopySo
         MORTAR_ASSERT(store_.promised_epoch() == source.leader_epoch);  // V2
         MORTAR_TRY(log->append_bytes(fetched.bytes));
         MORTAR_TRY(keep_to_rate(fiber, fetched.bytes.size()));
-        log = MORTAR_TRY(find(key));
         unflushed_bytes += fetched.bytes.size();
-        if (sequence_distance(log->flushed(), log->end().last) > CATCH_UP_UNFLUSHED_RECORDS_MAX ||
-            unflushed_bytes >= CATCH_UP_UNFLUSHED_BYTES_MAX / fetching_count()) {
+        if (unflushed_bytes >= CATCH_UP_UNFLUSHED_BYTES_MAX / fetching_count()) {
             MORTAR_TRY(wait_until_flushed(fiber, key));
             unflushed_bytes = 0;
         }

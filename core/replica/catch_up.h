@@ -11,7 +11,7 @@
 // Errors:   STALE_LEADER_EPOCH (this node, or the peer, has promised a higher one), DIVERGENT_COMMITTED (it would have to cut
 //           what it knows committed: nothing was cut), NOT_FOUND (the log is gone), MALFORMED_PAYLOAD (the copy is not as it
 //           was said to be), STORAGE_HIGH_WATERMARK (the SpaceBudget refuses a fetch; an intact log is then a prefix of the
-//           peer's), TIMED_OUT (also at the source's give_up_at), those of PeerRequests and of the log, CANCELLED. After an error the log is its old one, or a
+//           peer's), TIMED_OUT (also at the source's give_up_at), those of PeerRequests, AwaitFormat and the log, CANCELLED. After an error the log is its old one, or a
 //           prefix of the peer's copy.
 // Suspends: what takes Fiber&.
 // Source:   design 4 (election, catch-up).
@@ -37,7 +37,6 @@ class ReadAhead;
 inline constexpr std::size_t CATCH_UP_FIBERS = 64;
 // Of them, those that fetch. Each holds a response, first in the peer's send queue and then here until it is synced.
 inline constexpr std::size_t FETCHING_LOGS_MAX = 32;
-inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_RECORDS_MAX = 1u << 20;
 inline constexpr std::uint64_t CATCH_UP_UNFLUSHED_BYTES_MAX = 32u << 20;  // shared by those logs
 
 // Of this log, or nothing: the last record with leader_epoch <= at_most. By halving: log2(records) reads.
@@ -60,13 +59,15 @@ class CatchUp {
     // requests: nothing in a cluster of one, which has nobody to catch up with.
     CatchUp(Env& env, const PromiseStore& store, ReplicatedLogs& logs, PeerRequests* requests,
             SpaceBudget* space = nullptr,
-            std::uint64_t bytes_per_second = CATCH_UP_BYTES_PER_SECOND)
+            std::uint64_t bytes_per_second = CATCH_UP_BYTES_PER_SECOND,
+            AwaitFormat await_format = nullptr)
         : env_(env),
           store_(store),
           logs_(logs),
           requests_(requests),
           space_(space),
-          bytes_per_second_(bytes_per_second) {}
+          bytes_per_second_(bytes_per_second),
+          await_format_(std::move(await_format)) {}
 
     // The log's end is source.end then, or what it holds behind that is of source.leader_epoch; everything is flushed.
     Result<void> reconcile(Fiber& fiber, PartitionKey key, const CopySource& source);
@@ -120,6 +121,8 @@ class CatchUp {
                              const CopySource& source);
     Result<Sequence> last_common_of_damaged(Fiber& fiber, PartitionKey key, const DamagedPart& part,
                                             const CopySource& source);
+    Result<Sequence> fit_to_source(Fiber& fiber, PartitionKey key, const DamagedPart& part,
+                                   Sequence common, const CopySource& source);
     // With reader bound, each is a FetchRecords. The second is only for a log that is known to match the source's.
     Result<ByteVector> fetch_for_repair(ReadAhead* reader, Fiber& fiber, Sequence from,
                                         Sequence through);
@@ -140,6 +143,7 @@ class CatchUp {
     PeerRequests* requests_;
     SpaceBudget* space_;  // null: no limit
     std::uint64_t bytes_per_second_;
+    AwaitFormat await_format_;  // may be null
     MonoTime may_fetch_at_{};
     std::shared_ptr<Quota> fetching_ = std::make_shared<Quota>(FETCHING_LOGS_MAX);
     Event flushed_;

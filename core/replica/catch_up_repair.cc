@@ -5,6 +5,7 @@
 #include "core/replica/catch_up.h"
 #include "core/replica/divergence.h"
 #include "core/replica/read_ahead.h"
+#include "core/replica/record_outline.h"
 
 namespace mortar {
 namespace {
@@ -19,7 +20,8 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
         ReplicatedLog* log = MORTAR_TRY(find(key));
         const std::optional<DamagedPart> part = log->damaged_part();
         if (!part) return {};
-        const Sequence common = MORTAR_TRY(last_common_of_damaged(fiber, key, *part, source));
+        Sequence common = MORTAR_TRY(last_common_of_damaged(fiber, key, *part, source));
+        common = MORTAR_TRY(fit_to_source(fiber, key, *part, common, source));
         log = MORTAR_TRY(find(key));
         // V8: a rewrite that ends earlier is a truncation too.
         if (log->faulty_from() <= common && common < part->last) {
@@ -44,6 +46,26 @@ Result<void> CatchUp::try_repair(Fiber& fiber, PartitionKey key, const CopySourc
         if (log->faulty_from() && *log->faulty_from() <= faulty_from)
             return make_error(ErrorCode::DAMAGED, log_name(key) + " is damaged again");
     }
+}
+
+// Corrupt records are presumed to be the source's. They are not if they end inside one of its records: the replicas then diverge
+// before that one.
+Result<Sequence> CatchUp::fit_to_source(Fiber& fiber, PartitionKey key, const DamagedPart& part,
+                                        Sequence common, const CopySource& source) {
+    const Sequence through = std::min(common, part.last);
+    // A log may know only where its lost last record began. Nothing follows, so the repair takes the source's whole.
+    const bool ends_the_log = part.is_at_end && through == part.last;
+    if (ends_the_log || through >= source.end.last ||
+        through < MORTAR_TRY(find(key))->faulty_from())
+        return common;
+    const PeerRequests::Id request =
+        MORTAR_TRY(requests_->send_fetch(source.node, source.leader_epoch, key, through, through));
+    const FetchedRecords fetched = MORTAR_TRY(requests_->take_fetched(fiber, request, key));
+    const RecordOutline theirs = outline_records(fetched.bytes);
+    if (theirs.last <= through) return common;
+    if (theirs.first > through)
+        return make_error(ErrorCode::MALFORMED_PAYLOAD, "another record than the one asked for");
+    return Sequence(theirs.first.value - 1);
 }
 
 Result<void> CatchUp::try_repair_in_place(Fiber& fiber, PartitionKey key,

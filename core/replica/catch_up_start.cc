@@ -74,9 +74,13 @@ Result<void> CatchUp::adopt_start(Fiber& fiber, PartitionKey key, const CopySour
     if (!log->faulty_from() && log->end().last >= last) {
         if (MORTAR_TRY(log->epoch_at(fiber, last)) == start.trimmed.leader_epoch) return changed;
         MORTAR_SOMETIMES(true, "catch_up: a log diverged before the peer's start");
+        log = MORTAR_TRY(find(key));
+        if (log->end().last < last) return changed;
+        // The whole record goes, wherever it begins.
+        const Sequence diverged = MORTAR_TRY(log->read_bytes(fiber, last, last, 1)).first;
         MORTAR_TRY(still(source.leader_epoch));
         log = MORTAR_TRY(find(key));
-        const Sequence before(last.value - 1);
+        const Sequence before(diverged.value - 1);
         MORTAR_TRY(check_not_committed(*log, before));
         if (log->end().last >= last) MORTAR_TRY(log->cut(fiber, before));
     }

@@ -63,7 +63,8 @@ struct ReplicaOptions {
     bool is_restored = false;
     // Closes the channels to a node of another cluster. May be null.
     std::function<void(NodeId)> disconnect = nullptr;
-    ForkGuard* forks = nullptr;  // may be null
+    ForkGuard* forks = nullptr;          // may be null
+    AwaitFormat await_format = nullptr;  // may be null
 
     bool is_single() const { return nodes.size() == 1; }
     // The position in priority; lower is preferred.

@@ -94,7 +94,7 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
     }
     if (section.previous.leader_epoch == peer::TRIMMED_EPOCH) return {};  // for LogRepair
     const bool is_behind = !section.records.empty() || log->end().last < section.previous.last;
-    if (is_behind && !space_.may_append(section.log)) {
+    if (is_behind && (!space_.may_append(section.log) || without_space_.contains(section.log))) {
         MORTAR_SOMETIMES(true, "follower: out of space, it takes no messages");
         without_space_.insert(section.log);
         tell_gap(section.log, peer::TAKES_NOTHING);

@@ -7,6 +7,7 @@
 #include "core/env/raise_alarm.h"
 #include "core/fiber/deadline.h"
 #include "core/peer/peer_codec.h"
+#include "core/replica/record_outline.h"
 
 namespace mortar {
 
@@ -182,11 +183,15 @@ bool Leader::may_count(NodeId node, PartitionKey key, LogEnd end) const {
     if (end == peer::TAKES_NOTHING) return false;
     if (end.last < base_of(key).last) return true;
     if (end.last <= appended_through(key) && end == sent_end(key, end.last)) return true;
+    report_foreign_end(node, key, end.last);
+    return false;
+}
+
+void Leader::report_foreign_end(NodeId node, PartitionKey key, Sequence last) const {
     raise_alarm(env_.log, Alarm::FOLLOWER_IS_AHEAD,
                 {{"node", std::to_string(node.value)},
                  {"log", log_name(key)},
-                 {"position", std::to_string(end.last.value)}});
-    return false;
+                 {"position", std::to_string(last.value)}});
 }
 
 void Leader::on_flushed_by(NodeId node, const peer::Flushed& flushed) {
@@ -467,8 +472,16 @@ Result<bool> Leader::gather(Fiber& fiber, std::size_t index, PartitionKey key,
             unread_.try_emplace(key, deadline_after(env_.clock, READ_RETRY));
         return false;
     }
+    if (is_asked_still && !can_take(follower, key, from, *read)) {
+        pause(follower, again->second, progress);
+        return false;
+    }
     if (is_asked_still) {
         const LogEnd previous = sent_end(key, progress.sent);
+        // It rises gradually, because one large message says little of the next ones.
+        progress.sequence_bytes =
+            std::min(read->size_bytes / sequence_distance(progress.sent, read->last),
+                     4 * (progress.sequence_bytes + 1));
         progress.sent = read->last;
         progress.told_commit = log->commit_seq();
         progress.unconfirmed.push_back({read->last, read->size_bytes});
@@ -477,6 +490,20 @@ Result<bool> Leader::gather(Fiber& fiber, std::size_t index, PartitionKey key,
     }
     if (progress.sent < log->end().last) enqueue(index, key, progress);
     return append.sections.size() > 0 && append.sections.back().log == key;
+}
+
+bool Leader::can_take(const Follower& follower, PartitionKey key, Sequence from,
+                      const RecordBytes& records) const {
+    // Its log ends inside a record of this one, so it holds another record there.
+    if (key != METADATA_LOG && records.first != from) {
+        report_foreign_end(follower.node_id, key, Sequence(from.value - 1));
+        return false;
+    }
+    const peer::PeerChannel* channel = peers_->channel(follower.node_id, peer::Lane::BULK);
+    if (channel == nullptr || can_peer_store(channel->version(), key, records)) return true;
+    env_.log.warn("follower_needs_upgrade", {{"node", std::to_string(follower.node_id.value)},
+                                             {"reason", "its release cannot store format 4"}});
+    return false;
 }
 
 bool Leader::send(std::size_t index, peer::OutAppend append) {
@@ -535,14 +562,30 @@ void Leader::tell_commits(std::size_t index) {
     if (!append.sections.empty()) send(index, std::move(append));
 }
 
-// Behind by many records, or by what was appended over a second ago.
+// Unsent messages are taken to be as large as the last ones sent of their log.
+bool Leader::lacks_many_bytes(const Follower& follower) const {
+    const std::size_t index = index_of(follower.node_id);
+    std::uint64_t bytes = follower.in_flight_bytes;
+    for (const PartitionKey key : follower.queue) {
+        const auto found = states_.find(key);
+        if (found == states_.end()) continue;
+        const Progress& progress = found->second.progress[index];
+        const std::uint64_t unsent =
+            sequence_distance(progress.sent, std::max(progress.sent, found->second.counted_end));
+        bytes += std::min(unsent, SOFT_GAP_BYTES) * progress.sequence_bytes;
+        if (bytes > SOFT_GAP_BYTES) return true;
+    }
+    return false;
+}
+
+// Behind by many bytes, or by what was appended over a second ago.
 void Leader::judge_lag(Follower& follower, MonoTime now) {
     const bool has_old_sample = !samples_.empty() && samples_.front().at + SOFT_GAP_TIME <= now;
     const std::uint64_t confirmed_count =
         appended_count_ - std::min(appended_count_, follower.lag_records);
     const bool is_late = has_old_sample && confirmed_count < samples_.front().appended_count;
-    const bool is_in_sync = follower.is_installed && follower.paused_count == 0 &&
-                            follower.lag_records <= SOFT_GAP_RECORDS && !is_late;
+    const bool is_in_sync = follower.is_installed && follower.paused_count == 0 && !is_late &&
+                            !lacks_many_bytes(follower);
     if (!is_in_sync) {
         follower.in_sync_since = NEVER;
     } else if (follower.in_sync_since == NEVER) {

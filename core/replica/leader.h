@@ -30,7 +30,7 @@
 namespace mortar {
 
 inline constexpr std::size_t APPEND_SECTION_COUNT_MAX = 4096;
-inline constexpr std::uint64_t SOFT_GAP_RECORDS = 8192;
+inline constexpr std::uint64_t SOFT_GAP_BYTES = 64u << 20;
 // A follower that is behind, while another one is in sync, is sent at most so much, or twice what that one takes: records of
 // long ago must not take the disk and the processors away from producers. Nobody's commit waits for it.
 inline constexpr std::uint64_t BACKLOG_BYTES_PER_SECOND = 48u << 20;
@@ -50,7 +50,7 @@ struct FollowerStatus {
     bool is_installed = false;
     bool is_in_sync = false;    // within the soft gap, and it takes every log
     bool needs_repair = false;  // it has marked, corrupt or unreadable data
-    // Appended here and not confirmed, over all logs. Of one that was not installed in this term yet: at least, since what
+    // Sequences appended here and not confirmed, over all logs. Of one that was not installed in this term yet: at least, since what
     // it lacks of older terms is not known.
     std::uint64_t lag_records = 0;
     std::uint64_t confirmed_bytes = 0;  // of records sent to it and confirmed in this term
@@ -111,7 +111,8 @@ class Leader {
         Sequence sent;
         Sequence flushed;
         Sequence told_commit;
-        bool takes_nothing = false;  // damaged there: it neither gets nor counts for anything
+        std::uint64_t sequence_bytes = 0;  // on average, in what was sent last
+        bool takes_nothing = false;        // damaged there: it neither gets nor counts for anything
         bool is_queued = false;
         bool owes_commit = false;
         // Not a deque, which allocates even when it is empty: there is one for each log.
@@ -155,6 +156,9 @@ class Leader {
     void pause(Follower& follower, const LogState& state, Progress& progress);
     void confirm(std::size_t index, LogState& state, Sequence flushed);
     bool may_count(NodeId node, PartitionKey key, LogEnd end) const;
+    bool can_take(const Follower& follower, PartitionKey key, Sequence from,
+                  const RecordBytes& records) const;
+    void report_foreign_end(NodeId node, PartitionKey key, Sequence last) const;
     LogEnd base_of(PartitionKey key) const;
     LogEnd sent_end(PartitionKey key, Sequence sent) const;
     void enqueue(std::size_t index, PartitionKey key, Progress& progress);
@@ -174,6 +178,7 @@ class Leader {
     void retry_reads(MonoTime now);
     void tell_commits(std::size_t index);
     void repeat_commits(std::size_t index, peer::OutAppend& append) const;
+    bool lacks_many_bytes(const Follower& follower) const;
     void judge_lag(Follower& follower, MonoTime now);
     void tell_lag(Follower& follower);
 

@@ -1,6 +1,6 @@
 // ReadAhead fetches consecutive records of one log from a peer with several requests in flight, so that the link and not the round
 // trip limits the rate. A FETCH names sequences, so ranges are sized from the records seen so far, and whatever did not fit into a
-// response is requested again.
+// response is requested again. A range may end inside a record, which then comes whole.
 // Owns:      its requests, which it abandons when it is destroyed.
 // Errors:    those of PeerRequests, when the caller reaches the range that failed.
 // Suspends:  fetch.
@@ -10,6 +10,7 @@
 #include <map>
 
 #include "core/replica/catch_up.h"
+#include "core/replica/record_outline.h"
 
 namespace mortar {
 
@@ -24,7 +25,7 @@ class ReadAhead {
 
     PartitionKey log() const { return log_; }
     const CopySource& source() const { return source_; }
-    // Some records from `from` on. log_count: how many logs share the window.
+    // Some records from the one that begins at `from`. log_count: how many logs share the window.
     Result<FetchedRecords> fetch(Fiber& fiber, Sequence from, Sequence through,
                                  std::size_t log_count);
 
@@ -34,15 +35,20 @@ class ReadAhead {
         PeerRequests::Id request = 0;
         bool has_arrived = false;  // then last is where its records end
     };
+    void update_estimates(const RecordOutline& outline, std::size_t bytes);
+    std::size_t range_bytes() const;
+    std::uint64_t range_sequences() const;
     std::size_t depth_for(std::size_t log_count) const;
     Result<void> request_ranges(Sequence from, Sequence through, std::size_t depth);
+    void drop_covered(Sequence first, Sequence last);
     void keep_first(std::size_t count);
 
     PeerRequests* requests_;
     PartitionKey log_;
     CopySource source_;
-    std::map<Sequence, Range> ranges_;  // by their first sequence
-    std::size_t record_bytes_ = 0;      // an estimate; 0 before the first response
+    std::map<Sequence, Range> ranges_;     // by their first sequence
+    std::size_t record_bytes_ = 0;         // an estimate; 0 before the first response
+    std::uint64_t averaged_messages_ = 0;  // in AVERAGED_FETCHES full responses
 };
 
 }  // namespace mortar

@@ -3,10 +3,29 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/log/record.h"
+#include "core/replica/record_outline.h"
+
 namespace mortar {
 namespace {
 
 constexpr std::size_t FETCHED_QUEUE_BYTES = 16u << 20;
+
+// A peer that fetches ahead cannot know where records begin. It gets a record with the range in which that begins, and again only
+// for a range in which none does.
+Result<RecordBytes> read_range(Fiber& fiber, ReplicatedLogs& logs, const peer::Fetch& request,
+                               Sequence through) {
+    // The response must fit into a frame, however much was requested.
+    const std::uint32_t bytes_max = std::min(request.bytes_max, FETCH_BYTES_MAX);
+    RecordBytes read =
+        MORTAR_TRY(logs.find(request.log)->read_bytes(fiber, request.from, through, bytes_max));
+    if (request.log == METADATA_LOG || read.first == request.from) return read;
+    const Sequence next = MORTAR_TRY(parse_unverified_record(read.parts.front())).last().next();
+    if (next > through) return read;
+    ReplicatedLog* log = logs.find(request.log);
+    if (log == nullptr || log->flushed() < through) return make_error(ErrorCode::LOG_CLOSED);
+    return log->read_bytes(fiber, next, through, bytes_max);
+}
 
 Result<MetadataSnapshot> read_snapshot(Fiber& fiber, ReplicatedLogs& logs,
                                        const peer::Snapshot& request) {
@@ -68,12 +87,10 @@ Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
         respond(peer::FetchOutcome::FAILED);
         return {};
     }
-    // The response must fit into a frame, however much was requested.
-    const std::uint32_t bytes_max = std::min(request.bytes_max, FETCH_BYTES_MAX);
-    Result<RecordBytes> read = log->read_bytes(fiber, request.from, through, bytes_max);
+    Result<RecordBytes> read = read_range(fiber, logs_, request, through);
     if (read.is(ErrorCode::CANCELLED)) return read.error();
     if (channel.is_closed()) return {};
-    if (read.ok()) {
+    if (read.ok() && can_peer_store(channel.version(), request.log, *read)) {
         channel.send(peer::encode_fetched(request.request_id, std::move(read).value()));
     } else if (read.is(ErrorCode::NOT_FOUND)) {
         respond(peer::FetchOutcome::BELOW_SNAPSHOT);

@@ -1,6 +1,7 @@
 // replicated_log: what replication needs of a log, be it the metadata log or a partition's.
-// Shape:    records are dense from 1; each keeps the leader_epoch in which it was first appended, and epochs do not fall
+// Shape:    records tile the sequences from 1; each keeps the leader_epoch in which it was first appended, and epochs do not fall
 //           along the log. Two logs that hold the same (sequence, leader_epoch) are equal up to there.
+//           After that, a position between two records of one may lie inside a record of the other.
 // Units:    METADATA_LOG counts mutation ids as sequences. Bytes of records are as they stand in the log, back to back,
 //           without the gaps between batches.
 // Owns:     the log owns its records; RecordBytes share them.
@@ -51,9 +52,12 @@ struct MetadataSnapshot {
     std::shared_ptr<const ByteVector> bytes;
 };
 
-// Gives records of a peer's copy, whole and in order, from the first on and none behind through; at least one.
+// Gives records of a peer's copy, whole and in order, from the first on and none that begins after through; at least one.
 using FetchRecords =
     std::function<Result<ByteVector>(Fiber& fiber, Sequence from, Sequence through)>;
+
+// Returns once this node's data directory has a format that can store these records of a peer. UPGRADE_REQUIRED, CANCELLED.
+using AwaitFormat = std::function<Result<void>(Fiber& fiber, PartitionKey log, ByteSpan records)>;
 
 enum class Availability : std::uint8_t {
     ONLINE,
@@ -90,7 +94,7 @@ class ReplicatedLog {
     // Elections and installations go on without it, instead of waiting until it opens.
     bool stays_closed() const { return is_closed() && (is_unopenable() || is_offline()); }
 
-    // At least one record, about max_bytes; from <= end().last. Records that are not flushed may be unverified.
+    // Whole records from the one that covers `from`: at least one, about max_bytes; from <= end().last. Records that are not flushed may be unverified.
     virtual Result<RecordBytes> read_bytes(Fiber& fiber, Sequence from, Sequence through,
                                            std::uint64_t max_bytes) = 0;
     // 0 < sequence <= end().last. For a sequence that a metadata snapshot covers: of its last mutation.

@@ -43,6 +43,9 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     MORTAR_ASSERT(serving_ == nullptr && door_count_ == 0);
     MORTAR_TRY(metadata_.begin_term(leader_epoch));
     MORTAR_TRY(raise_format_if_new(fiber));
+    // The election may have brought the mutation only a moment ago.
+    if (metadata_.catalog().features().stored_batches && options_.convert_directory)
+        MORTAR_TRY(options_.convert_directory(fiber, metadata_.catalog().format()));
     // Groups and topics that the catalog names are all there before anything is delivered from them.
     const MutationId last = metadata_.catalog().last_mutation();
     MORTAR_TRY(replica_->is_single() ? keeper_.wait_done(fiber, last)

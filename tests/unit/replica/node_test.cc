@@ -745,6 +745,24 @@ TEST(ReadOnly, makes_a_leader_resign_only_if_it_lost_a_connection_to_each_follow
     EXPECT_TRUE(resigns_after_losing({{1, NodeId(0)}, {2, NodeId(0)}}));
 }
 
+bool is_in_sync_while_it_syncs(int record_count, std::size_t bytes_each) {
+    Cluster cluster;
+    start_with_records(cluster);
+    cluster[2].log().set_flush_time(seconds(10));
+    for (int i = 0; i < record_count; ++i)
+        cluster[0].log().append(cluster[0].office_epoch.value(), std::string(bytes_each, 'x'));
+    cluster.world.run_for(SOFT_GAP_TIME / 2);
+    const bool was_in_sync = cluster[0].replica->status().followers[1].is_in_sync;
+    cluster.world.run_for(SOFT_GAP_TIME);
+    EXPECT_FALSE(cluster[0].replica->status().followers[1].is_in_sync);
+    return was_in_sync;
+}
+
+TEST(ReplicaNode, measures_lag_in_bytes_and_time) {
+    EXPECT_TRUE(is_in_sync_while_it_syncs(50'000, 10));
+    EXPECT_FALSE(is_in_sync_while_it_syncs(65, SOFT_GAP_BYTES / 64));
+}
+
 TEST(ReplicaNode, counts_what_a_follower_lacks_that_is_away) {
     Cluster cluster;
     start_with_records(cluster);

@@ -18,14 +18,17 @@ constexpr NodeId SOURCE{1};
 // It is also the peer, which responds after one round trip.
 class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoster {
   protected:
-    void add(std::size_t count, std::size_t value_bytes) {
+    void add(std::size_t count, std::size_t value_bytes, std::uint64_t span = 1) {
         const ByteVector value(value_bytes);
         Record record;
         record.value = value;
+        record.span = span;
+        if (span > 1) record.kind = value.empty() ? RecordKind::GAP : RecordKind::KAFKA_BATCH;
         for (std::size_t i = 0; i < count; ++i) {
-            record.sequence = Sequence(records.size() + 1);
-            encode_record(records.emplace_back(), record);
-            total_bytes += records.back().size();
+            record.sequence = last.next();
+            last = record.last();
+            encode_record(records[record.sequence], record);
+            total_bytes += record_bytes(record);
         }
     }
     // Checks that every record comes once and in order. pause: after each response.
@@ -33,12 +36,12 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
         Result<void> outcome;
         const auto read = [&](Fiber& fiber) -> Result<void> {
             ReadAhead reader(&requests, {TopicId(1), {}}, source);
-            while (next.value <= records.size()) {
-                const FetchedRecords fetched =
-                    MORTAR_TRY(reader.fetch(fiber, next, Sequence(records.size()), 1));
-                for (ByteSpan rest = fetched.bytes; !rest.empty(); next = next.next()) {
+            while (next <= last) {
+                const FetchedRecords fetched = MORTAR_TRY(reader.fetch(fiber, next, last, 1));
+                for (ByteSpan rest = fetched.bytes; !rest.empty();) {
                     const Record record = MORTAR_TRY(parse_record(rest));
                     EXPECT_EQ(record.sequence, next);
+                    next = record.last().next();
                     rest = rest.subspan(record_bytes(record));
                 }
                 MORTAR_TRY(env.scheduler.sleep_until(fiber, env.clock.now() + pause));
@@ -57,7 +60,8 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
     Env env = node.env();
     PeerRequests requests{env, *this, FETCH_BYTES};
     CopySource source{SOURCE, LeaderEpoch(1), {}};
-    std::vector<ByteVector> records;
+    std::map<Sequence, ByteVector> records;
+    Sequence last;
     Sequence corrupt;
     Sequence next{1};
     std::size_t total_bytes = 0;
@@ -70,10 +74,12 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
         const auto request =
             peer::decode<peer::Fetch>(ByteSpan(frame.head).subspan(peer::PEER_HEAD_BYTES)).value();
         ByteVector bytes;
-        for (Sequence at = request.from;
-             at <= request.through && at != corrupt && bytes.size() < request.bytes_max;
-             at = at.next())
-            ByteWriter(bytes).bytes(records.at(at.value - 1));
+        auto at = records.lower_bound(request.from);
+        if (at == records.end() || at->first > request.through) --at;
+        for (; at != records.end() && at->first <= request.through && at->first != corrupt &&
+               bytes.size() < request.bytes_max;
+             ++at)
+            ByteWriter(bytes).bytes(at->second);
         ++request_count;
         sent_bytes += bytes.size();
         peer::Fetched response;
@@ -119,6 +125,18 @@ TEST_F(ReadAheadTest, keeps_its_speed_with_records_of_very_different_sizes) {
     ASSERT_TRUE(fetch_all().ok());
     EXPECT_LE(sent_bytes, total_bytes * 5 / 4);
     EXPECT_LE(round_trips, total_bytes / WINDOW_BYTES * 4);
+}
+
+TEST_F(ReadAheadTest, keeps_its_speed_when_ranges_end_inside_batches_and_gaps) {
+    Rng rng(1);
+    for (int i = 0; i < 2000; ++i) {
+        const std::uint64_t span = 1 + rng.below(3000);
+        add(1, 2 * span, span);
+        if (i % 500 == 0) add(1, 0, 1ULL << 40U);
+    }
+    ASSERT_TRUE(fetch_all().ok());
+    EXPECT_LE(sent_bytes, total_bytes * 5 / 4);
+    EXPECT_LE(round_trips, total_bytes / WINDOW_BYTES * 2);
 }
 
 TEST_F(ReadAheadTest, wastes_one_round_of_responses_when_records_become_huge) {

@@ -1,0 +1,167 @@
+// Whole brokers that replicate records of many sequences.
+#include "tests/unit/cluster_app.h"
+
+namespace mortar::batch_replication_test {
+namespace {
+
+class BatchReplication : public testing::ClusterApp {
+  protected:
+    explicit BatchReplication(std::uint16_t format = STORAGE_FORMAT_MAX) : ClusterApp(format) {
+        world.network().set_speed({.delay_max = {}, .split_one_in = 0, .short_read_one_in = 0});
+    }
+
+    // The leader stands still until all messages have arrived, and so reads them at once.
+    void send_batch(client::Producer& sender, const std::string& value, std::size_t count) {
+        outside([this] { nodes.at(leader_of(2).value().value)->pause(milliseconds(5)); });
+        for (std::size_t i = 0; i < count; ++i)
+            EXPECT_TRUE(sender.send_async(*fiber, "t", {"", value}, [](const auto&) {}).ok());
+    }
+    void publish_batch(const std::string& value, std::size_t count) {
+        send_batch(producer, value, count);
+        EXPECT_TRUE(producer.flush(*fiber).ok());
+        expected.insert(expected.end(), count, value);
+    }
+    void manage(const char* topic, wire::ManageAction action) {
+        EXPECT_TRUE(client::manage(*fiber, env, link(), topic, {action}, NEVER).ok());
+    }
+    // All nodes have sequence 1. Node 0 stops with the batches 2..21 and 22..41, which no other node has.
+    void diverge() {
+        client::Producer doomed(env, link_options("doomed"), {.idempotent = false});
+        doomed.start();
+        send_batch(doomed, "shared", 1);
+        expected.emplace_back("shared");
+        pause(seconds(1));
+        sim::PathFault blocked;
+        blocked.is_blocked = true;
+        const std::array paths{world.network().break_path(*nodes[0], *nodes[1], blocked),
+                               world.network().break_path(*nodes[0], *nodes[2], blocked)};
+        for (const char* value : {"first lost", "second lost"}) {
+            send_batch(doomed, value, 20);
+            pause(milliseconds(50));
+        }
+        brokers[0]->stop();
+        pause(seconds(20));
+        outside([&] { kill(0); });
+        doomed.close(*fiber);
+        EXPECT_TRUE(holds_batch(0, "first lost"));
+        for (const auto path : paths)
+            world.network().heal_path(path);
+    }
+    void elect_again() {
+        const std::size_t leader = fail_over();
+        outside([&] { restart(leader); });
+        pause(seconds(10));
+    }
+    // The file and offset.
+    std::optional<std::pair<std::string, std::size_t>> find_stored(std::size_t node,
+                                                                   std::string_view value) {
+        const sim::SimDisk& disk = nodes.at(node)->disk();
+        for (const char* directory : {"topics", "journal"}) {
+            for (const std::string& path : disk.durable_files(directory)) {
+                const ByteVector bytes = disk.durable_read(path).value();
+                const std::size_t at = as_string_view(bytes).find(value);
+                if (at != std::string::npos) return std::pair(path, at);
+            }
+        }
+        return std::nullopt;
+    }
+    // Only in a batch are two values separated by nothing but lengths.
+    bool holds_batch(std::size_t node, const std::string& value) {
+        return find_stored(node, value + '\0' + static_cast<char>(value.size()) + '\0' + value)
+            .has_value();
+    }
+    void expect_node_0_to_serve_all() {
+        pause(seconds(45));
+        EXPECT_EQ(leader_of(2), NodeId(0));
+        EXPECT_EQ(brokers[0]->replica_status().quorum_state, QuorumState::HEALTHY);
+        EXPECT_EQ(read_values({}), expected);
+    }
+
+    Values expected;
+};
+
+TEST_F(BatchReplication, adopts_a_start_inside_a_diverged_batch) {
+    run(1, [&] {
+        diverge();
+        publish_batch("purged", 10);
+        manage("t", wire::ManageAction::PURGE);
+        pause(seconds(5));
+        expected.clear();
+        publish_batch("kept", 50);
+        outside([&] { restart(0); });
+        expect_node_0_to_serve_all();
+    });
+    EXPECT_EQ(count_lines("log_start_adopted"), 1u);
+}
+
+TEST_F(BatchReplication, repairs_corrupt_records_that_end_inside_a_batch_of_the_source) {
+    run(1, [&] {
+        diverge();
+        publish_batch("connects", 1);
+        publish_batch("kept", 50);
+        elect_again();
+        EXPECT_TRUE(holds_batch(1, "kept"));
+        for (const char* value : {"shared", "first lost"}) {
+            const auto [path, offset] = find_stored(0, value).value();
+            EXPECT_TRUE(nodes[0]->disk().flip_bit(path, offset, 0));
+        }
+        outside([&] { restart(0); });
+        expect_node_0_to_serve_all();
+    });
+    EXPECT_EQ(count_lines("log_repaired"), 1u);
+}
+
+TEST_F(BatchReplication, sends_no_batch_to_an_older_release) {
+    run(1, [&] {
+        publish({"plain"});
+        outside([&] {
+            peer_versions[2] = peer::PEER_VERSION_OF_FORMAT_3;
+            kill(2);
+            restart(2);
+        });
+        pause(seconds(5));
+        publish_batch("batched", 10);
+        pause(seconds(2));
+        EXPECT_GT(count_lines("follower_needs_upgrade"), 0u);
+        elect_again();
+        EXPECT_FALSE(find_stored(2, "batched"));
+    });
+}
+
+class BatchUpgrade : public BatchReplication {
+  protected:
+    BatchUpgrade() : BatchReplication(3) {}
+};
+
+TEST_F(BatchUpgrade, commits_the_first_batch_without_a_refusal) {
+    run(1, [&] {
+        publish_batch("plain", 10);
+        manage("", wire::ManageAction::RAISE_FORMAT);
+        const MonoTime raised_at = env.clock.now();
+        publish_batch("batched", 10);
+        EXPECT_LT(env.clock.now() - raised_at, milliseconds(30));
+        EXPECT_TRUE(holds_batch(0, "batched"));
+        expect_node_0_to_serve_all();
+    });
+    EXPECT_EQ(count_lines("follower_lag"), 0u);
+}
+
+TEST_F(BatchUpgrade, stores_no_batch_until_the_directory_is_converted) {
+    run(1, [&] {
+        publish_batch("plain", 10);
+        nodes[2]->disk().faults().fails = [](const sim::DiskOperation& operation) {
+            return operation.path.starts_with("identity");
+        };
+        manage("", wire::ManageAction::RAISE_FORMAT);
+        publish_batch("batched", 10);
+        pause(seconds(3));
+        elect_again();
+        EXPECT_FALSE(find_stored(2, "batched"));
+        nodes[2]->disk().faults().fails = nullptr;
+        expect_node_0_to_serve_all();
+        EXPECT_TRUE(holds_batch(2, "batched"));
+    });
+}
+
+}  // namespace
+}  // namespace mortar::batch_replication_test

@@ -39,7 +39,8 @@ set_tests_properties(process.cli_released_broker PROPERTIES TIMEOUT 300 SKIP_RET
 add_test(NAME process.dump COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/cli/dump_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
 add_test(NAME process.dump_directory COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/dump_directory_test.py ${CMAKE_BINARY_DIR}/bin)
-set_tests_properties(process.dump_directory PROPERTIES TIMEOUT 300)
+add_test(NAME process.dump_batches COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/dump_batches_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.dump_directory process.dump_batches PROPERTIES TIMEOUT 300)
 
 # Those of the contract that are built.
 foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortarmq-dump mqtt_pub mqtt_sub mqtt-bridge)

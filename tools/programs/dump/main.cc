@@ -22,7 +22,8 @@ constexpr int EXIT_UNREADABLE = 3;
 constexpr std::string_view HELP = R"(usage: mortarmq-dump [--values] FILE|DATA_DIR...
 
 Prints MortarMQ files as text and verifies their checksums. It never modifies a file. The files of a
-running broker may end in a partly written batch.
+running broker may end in a partly written batch. Each message is a `record` line. Messages that are
+stored together follow a `batch` line and repeat its offset and bytes. A `gap` has no messages.
 
   DATA_DIR    the data directory of a broker that is not running. Prints each log with the records
               that are only in the journal, and checks that no log ends before it should.

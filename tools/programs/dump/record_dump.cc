@@ -4,10 +4,12 @@
 #include <iostream>
 
 #include "core/base/hash.h"
+#include "core/batch/kafka_batch.h"
 #include "core/ledger/ledger_event.h"
 #include "core/partition/extensions.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
+#include "tools/programs/dump/batch_messages.h"
 
 namespace mortar::dump {
 namespace {
@@ -32,6 +34,12 @@ std::string_view kind_name(RecordKind kind) {
             return "replay";
         case RecordKind::LEDGER:
             return "ledger";
+        case RecordKind::KAFKA_BATCH:
+            return "kafka_batch";
+        case RecordKind::NATIVE_BATCH:
+            return "native_batch";
+        case RecordKind::GAP:
+            return "gap";
     }
     return "unknown";
 }
@@ -118,14 +126,10 @@ bool print_properties(const Record& record) {
     return true;
 }
 
-}  // namespace
-
-void enable_values() {
-    g_print_values = true;
-}
-
-bool print_record(const Record& record, std::size_t file_offset, bool first_of_batch) {
-    std::cout << "record offset=" << file_offset << " bytes=" << record_bytes(record)
+// file_offset, stored_bytes: of the stored record that holds it.
+bool print_plain(const Record& record, std::size_t file_offset, std::size_t stored_bytes,
+                 bool first_of_batch) {
+    std::cout << "record offset=" << file_offset << " bytes=" << stored_bytes
               << " sequence=" << record.sequence.value << " kind=" << kind_name(record.kind)
               << " producer_id=" << record.producer_id.value
               << " producer_seq=" << record.producer_seq.value
@@ -142,6 +146,39 @@ bool print_record(const Record& record, std::size_t file_offset, bool first_of_b
     std::cout << "\n";
     if (record.kind == RecordKind::LEDGER) sound = print_ledger_events(record.value);
     return sound;
+}
+
+void print_span(const Record& record, std::size_t file_offset) {
+    std::cout << (record.kind == RecordKind::GAP ? "gap" : "batch") << " offset=" << file_offset
+              << " bytes=" << record_bytes(record) << " first=" << record.sequence.value
+              << " last=" << record.last().value << " kind=" << kind_name(record.kind)
+              << " leader_epoch=" << record.leader_epoch.value;
+    if (record.kind == RecordKind::KAFKA_BATCH) {
+        if (const Result<kafka::BatchView> view = kafka::view_batch(record.value); view.ok())
+            std::cout << " compression=" << kafka::name_of(view->compression)
+                      << " messages=" << view->count;
+    }
+    std::cout << "\n";
+}
+
+}  // namespace
+
+void enable_values() {
+    g_print_values = true;
+}
+
+bool print_record(const Record& record, std::size_t file_offset, bool first_of_batch) {
+    const std::size_t bytes = record_bytes(record);
+    if (!has_span(record.kind)) return print_plain(record, file_offset, bytes, first_of_batch);
+    print_span(record, file_offset);
+    bool sound = true;
+    const Result<void> read = for_each_message(record, [&](const Record& message) {
+        sound = print_plain(message, file_offset, bytes, first_of_batch) && sound;
+        first_of_batch = false;
+    });
+    if (!read.ok())
+        std::cout << "DAMAGE offset=" << file_offset << " " << read.error().detail << "\n";
+    return sound && read.ok();
 }
 
 }  // namespace mortar::dump

@@ -1,4 +1,4 @@
-// Prints one record, with the ledger events or the envelope in it.
+// Prints one record, with the messages, the ledger events or the envelope in it.
 #pragma once
 
 #include "core/log/record.h"

@@ -123,12 +123,16 @@ Dumped walk_segment(ByteSpan bytes, const std::string& path, const PlaceInLog* p
             if (expected && record->sequence != *expected)
                 dumped.add(report_damage("offset=" + std::to_string(start) + " sequence " +
                                          std::to_string(expected->value) + " expected"));
-            last = record->sequence;
-            expected = record->sequence.next();
-            end = {record->sequence, record->leader_epoch};
+            last = record->last();
+            expected = record->last().next();
+            end = {record->last(), record->leader_epoch};
             ++record_count;
             at = start + record_bytes(*record);
-            continue;
+            if (place == nullptr || !place->next_base || !record->covers(*place->next_base))
+                continue;
+            dumped.add(
+                report_damage("offset=" + std::to_string(start) + " overlaps the next segment"));
+            break;
         }
         if (ends_at(bytes, at, layout, last.value_or(Sequence()), ends_log)) break;
         if (ends_log && is_unfinished(bytes, at, start, layout, *place, end)) {

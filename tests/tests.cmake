@@ -50,6 +50,12 @@ foreach(part ${UNIT_PARTS})
   target_link_libraries(unit_${part} PRIVATE tests_${part})
 endforeach()
 gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 120 PROPERTIES TIMEOUT 300 LABELS asan)
+# The storage tests that do not depend on byte offsets, again with records of many sequences (tests/unit/log/mixed_spans.h).
+string(JOIN : MIXED_SPAN_TESTS JournaledLogs.* KilledLog.* */SplitLog.* Truncation.* BlockLayout.*
+  Recovery.what_was_* Recovery.what_is_* Recovery.a_power_* Recovery.a_killed_* Recovery.*bad_l* Recovery.*later_batch*
+  PartitionLogCut.leaves_* PartitionLogCut.takes_records_* PartitionLogCut.of_what_* PartitionLogCut.a_failed_*)
+add_test(NAME storage_with_mixed_spans COMMAND unit_tests --gtest_filter=${MIXED_SPAN_TESTS})
+set_tests_properties(storage_with_mixed_spans PROPERTIES ENVIRONMENT MORTAR_TEST_MIXED_SPANS=1 TIMEOUT 600 LABELS asan)
 
 include(tests/process/process.cmake OPTIONAL)
 include(tests/disk_model/disk_model.cmake)

@@ -83,7 +83,8 @@ bool SegmentRewrite::end_if_full(std::uint64_t segment_max_bytes) {
 Result<void> SegmentRewrite::compare(Fiber& fiber, Sequence sequence, ByteSpan record) {
     if (!old_ || expected_old_ != sequence) return {};
     const auto found = MORTAR_TRY(old_->next(fiber, sequence));
-    if (!found) return {};
+    // Reads take a record that overlaps the next segment for corrupt too.
+    if (!found || found->record.last() > part_.last) return {};
     expected_old_ = found->record.last().next();
     if (std::ranges::equal(found->bytes, record)) return {};
     return make_error(ErrorCode::DIVERGENT_COMMITTED, folder_ + ": record " +

@@ -322,7 +322,9 @@ class SingleNode(LossTest):
 
     def test_the_messages_next_to_a_small_corrupt_one_stay(self):
         node, = self.cluster.start().nodes
-        self.cli("produce", "other", given="first\nsecond\nthird\nfourth\n")
+        # Messages that are sent together may share a record, and so a checksum.
+        for together in ("first\n", "with\nsecond\n", "third\nfourth\n"):
+            self.cli("produce", "other", given=together)
         self.stop(node)
         for path in node.data.glob("topics/3/0/*.seg"):
             path.write_bytes(path.read_bytes().replace(b"second", b"sec0nd"))

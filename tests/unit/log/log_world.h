@@ -6,6 +6,7 @@
 #include "core/log/partition_log.h"
 #include "core/log/tail_cache.h"
 #include "tests/unit/log/fake_disk.h"
+#include "tests/unit/log/mixed_spans.h"
 
 namespace mortar::testing {
 
@@ -20,6 +21,10 @@ inline std::string value_of(std::uint64_t sequence, std::size_t size_bytes) {
 
 struct LogWorld {
     explicit LogWorld(std::uint64_t seed = 1, LogOptions with = {}) : disk(seed), options(with) {
+        if (has_mixed_spans()) {
+            options.writes_blocks = true;
+            options.segment_max_bytes += BLOCK_BYTES;  // for the header
+        }
         start();
     }
     ~LogWorld() { kill(); }
@@ -43,15 +48,15 @@ struct LogWorld {
     Result<void> open_in(Fiber& fiber) {
         log = MORTAR_TRY(PartitionLog::open(fiber, life->env, FOLDER, "1/0", options, tails));
         log->set_on_flushed([this] {
-            promised = std::max(promised, log->flushed_sequence().value);
+            promised = std::max(promised, number_of(log->flushed_sequence()));
             flushed.notify_all();
         });
         return {};
     }
     Sequence append(std::size_t value_bytes, std::string_view key = {}) {
-        const std::uint64_t next = log->last_sequence().value + 1;
+        const std::uint64_t next = number_of(log->last_sequence()) + 1;
         const std::string value = value_of(next, value_bytes);
-        Record record;
+        Record record = numbered_record(next);
         record.producer_id = ProducerId(9);
         record.producer_seq = ProducerSeq(next);
         record.timestamp_unix_ms = 1000 + next;
@@ -61,7 +66,7 @@ struct LogWorld {
         const Result<Sequence> sequence = log->append(record);
         EXPECT_TRUE(sequence.ok()) << sequence.error().to_string();
         if (!sequence.ok()) return Sequence();
-        EXPECT_EQ(sequence->value, next);
+        EXPECT_EQ(*sequence, last_of(next));
         return *sequence;
     }
     void wait_flushed(Fiber& fiber) {
@@ -72,12 +77,12 @@ struct LogWorld {
     // Every record from 1 to flushed: there, in order, as appended.
     void expect_all(Fiber& fiber, std::uint64_t max_bytes = 5000) {
         std::uint64_t next = 1;
-        while (next <= log->flushed_sequence().value) {
-            const auto batch = log->read(fiber, Sequence(next), log->flushed_sequence(), max_bytes);
+        while (next <= number_of(log->flushed_sequence())) {
+            const auto batch = log->read(fiber, last_of(next), log->flushed_sequence(), max_bytes);
             ASSERT_TRUE(batch.ok()) << batch.error().to_string();
             ASSERT_FALSE(batch->records.empty());
             for (const Record& record : batch->records) {
-                ASSERT_EQ(record.sequence.value, next);
+                ASSERT_EQ(record.sequence, first_of(next));
                 ASSERT_EQ(as_string_view(record.value), value_of(next, record.value.size()));
                 ++next;
             }
@@ -121,8 +126,8 @@ struct LogWorld {
     }
     void expect_readable(std::uint64_t count) {
         EXPECT_FALSE(log->faulty_from().has_value());
-        EXPECT_EQ(log->last_sequence().value, count);
-        EXPECT_EQ(log->flushed_sequence().value, count);
+        EXPECT_EQ(number_of(log->last_sequence()), count);
+        EXPECT_EQ(number_of(log->flushed_sequence()), count);
         ASSERT_TRUE(run([&](Fiber& fiber) { expect_all(fiber); }));
     }
     std::vector<std::string> segments() const {
@@ -137,7 +142,7 @@ struct LogWorld {
         const ByteVector& bytes = disk.bytes(path);
         for (std::size_t at = SEGMENT_HEAD_BYTES; at + RECORD_FIXED_BYTES <= bytes.size(); ++at) {
             const auto record = parse_record(ByteSpan(bytes).subspan(at));
-            if (record.ok() && record->sequence.value == sequence) return at;
+            if (record.ok() && record->sequence == first_of(sequence)) return at;
         }
         ADD_FAILURE() << "no record " << sequence << " in " << path;
         return 0;

@@ -8,8 +8,11 @@
 namespace mortar::partition_log_cut_test {
 namespace {
 
+using testing::first_of;
 using testing::FOLDER;
+using testing::last_of;
 using testing::LogWorld;
+using testing::number_of;
 
 const std::string FIRST_SEGMENT = std::string(FOLDER) + "/00000000000000000001.seg";
 
@@ -22,8 +25,7 @@ struct Entry {
 using Entries = std::vector<Entry>;
 
 Record record_of(const Entry& entry, std::uint64_t sequence) {
-    Record record;
-    record.sequence = Sequence(sequence);
+    Record record = testing::numbered_record(sequence);
     record.timestamp_unix_ms = 1000 + sequence;
     record.leader_epoch = entry.leader_epoch;
     record.value = as_byte_span(entry.value);
@@ -59,7 +61,7 @@ struct CutWorld : LogWorld {
         const auto sequence = log->append(record_of(entry, model.size() + 1));
         ASSERT_TRUE(sequence.ok()) << sequence.error().to_string();
         model.push_back(entry);
-        ASSERT_EQ(sequence->value, model.size());
+        ASSERT_EQ(number_of(*sequence), model.size());
     }
     // A batch for each count.
     void append_all(Fiber& fiber, std::initializer_list<std::size_t> counts,
@@ -71,19 +73,19 @@ struct CutWorld : LogWorld {
         }
     }
     Result<void> cut_to(Fiber& fiber, std::uint64_t keep_through) {
-        MORTAR_TRY(log->cut(fiber, Sequence(keep_through)));
+        MORTAR_TRY(log->cut(fiber, last_of(keep_through)));
         model.resize(keep_through);
         return {};
     }
     Entries read_all(Fiber& fiber) {
         Entries all;
-        while (all.size() < log->flushed_sequence().value) {
+        while (all.size() < number_of(log->flushed_sequence())) {
             const auto batch =
-                log->read(fiber, Sequence(all.size() + 1), log->flushed_sequence(), 3000);
+                log->read(fiber, last_of(all.size() + 1), log->flushed_sequence(), 3000);
             EXPECT_TRUE(batch.ok()) << batch.error().to_string();
             if (!batch.ok()) return all;
             for (const Record& record : batch->records) {
-                EXPECT_EQ(record.sequence.value, all.size() + 1);
+                EXPECT_EQ(record.sequence, first_of(all.size() + 1));
                 all.push_back({record.leader_epoch, std::string(as_string_view(record.value))});
             }
         }
@@ -92,8 +94,8 @@ struct CutWorld : LogWorld {
     // The log is as long as the model and has the same records.
     void expect_model(Fiber& fiber) {
         ASSERT_FALSE(log->faulty_from().has_value()) << life->log.lines.back();
-        ASSERT_EQ(log->last_sequence().value, model.size());
-        ASSERT_EQ(log->end(), (LogEnd{Sequence(model.size()),
+        ASSERT_EQ(number_of(log->last_sequence()), model.size());
+        ASSERT_EQ(log->end(), (LogEnd{last_of(model.size()),
                                       model.empty() ? LeaderEpoch() : model.back().leader_epoch}));
         wait_flushed(fiber);
         ASSERT_TRUE(read_all(fiber) == model);
@@ -145,7 +147,7 @@ TEST(PartitionLogCut, leaves_the_old_log_or_a_prefix_that_keeps_what_it_must_at_
                 was_cut =
                     world.run([&](Fiber& fiber) { ASSERT_TRUE(world.cut_to(fiber, keep).ok()); });
                 world.reopen(power);
-                const std::uint64_t last = world.log->last_sequence().value;
+                const std::uint64_t last = number_of(world.log->last_sequence());
                 ASSERT_GE(last, keep);
                 ASSERT_LE(last, old.size());
                 if (was_cut) {
@@ -210,15 +212,15 @@ TEST(PartitionLogCut, a_failed_sync_closes_the_log_and_what_it_holds_is_a_prefix
         fill(world);
         ASSERT_TRUE(world.run([&](Fiber& fiber) {
             world.disk.fail_syncs = failed;
-            EXPECT_TRUE(world.log->cut(fiber, Sequence(40)).is(ErrorCode::IO_ERROR));
+            EXPECT_TRUE(world.log->cut(fiber, last_of(40)).is(ErrorCode::IO_ERROR));
             EXPECT_TRUE(world.log->failure().has_value());
             world.disk.fail_syncs = 0;
             EXPECT_TRUE(world.log->append(Record{}).is(ErrorCode::LOG_CLOSED));
-            EXPECT_TRUE(world.log->cut(fiber, Sequence(40)).is(ErrorCode::LOG_CLOSED));
+            EXPECT_TRUE(world.log->cut(fiber, last_of(40)).is(ErrorCode::LOG_CLOSED));
             EXPECT_FALSE(world.log->close(fiber).ok());
             ASSERT_TRUE(world.open_in(fiber).ok());
-            ASSERT_GE(world.log->last_sequence(), Sequence(40));
-            world.model.resize(world.log->last_sequence().value);
+            ASSERT_GE(world.log->last_sequence(), last_of(40));
+            world.model.resize(number_of(world.log->last_sequence()));
             world.expect_model(fiber);
         }));
     }

@@ -8,8 +8,11 @@
 namespace mortar::recovery_test {
 namespace {
 
+using testing::first_of;
 using testing::FOLDER;
+using testing::last_of;
 using testing::LogWorld;
+using testing::number_of;
 using testing::value_of;
 
 const std::string FIRST_SEGMENT = std::string(FOLDER) + "/00000000000000000001.seg";
@@ -82,11 +85,11 @@ TEST(Recovery, what_is_served_after_a_failed_sync_survives_a_power_loss) {
         world.disk.fail_syncs = 1;
         world.append_batches({4});
         world.reopen(false);
-        const std::uint64_t served = world.log->flushed_sequence().value;
+        const std::uint64_t served = number_of(world.log->flushed_sequence());
         EXPECT_GE(served, 3u);
         world.reopen(true);
-        EXPECT_GE(world.log->flushed_sequence().value, served);
-        world.expect_readable(world.log->flushed_sequence().value);
+        EXPECT_GE(number_of(world.log->flushed_sequence()), served);
+        world.expect_readable(number_of(world.log->flushed_sequence()));
     }
 }
 
@@ -98,11 +101,11 @@ TEST(Recovery, what_the_same_process_had_synced_is_damage_when_it_is_bad_in_the_
         world.disk.fail_syncs = 1;
         world.append_batches({3});
         ASSERT_TRUE(world.log->failure().has_value());
-        EXPECT_EQ(world.log->known_synced().end, (LogEnd{Sequence(10), LeaderEpoch(3)}));
+        EXPECT_EQ(world.log->known_synced().end, (LogEnd{last_of(10), LeaderEpoch(3)}));
         world.disk.flip(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, 8) + 70);
         world.open_in_same_life();
-        EXPECT_EQ(world.log->faulty_from(), Sequence(8)) << seed;
-        EXPECT_GE(world.log->end().last, Sequence(10)) << seed;
+        EXPECT_EQ(world.log->faulty_from(), first_of(8)) << seed;
+        EXPECT_GE(world.log->end().last, last_of(10)) << seed;
         EXPECT_EQ(world.log->end().leader_epoch, LeaderEpoch(3));
     }
 }
@@ -146,7 +149,7 @@ TEST(Recovery, a_torn_tail_behind_damage_is_told_when_the_damage_is_repaired) {
     world.disk.flip(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, 5) + 70);
     world.disk.flip(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, 21) + 70);
     world.open_again();
-    ASSERT_EQ(world.log->faulty_from(), Sequence(5));
+    ASSERT_EQ(world.log->faulty_from(), first_of(5));
     EXPECT_EQ(told_count, 0u);
     world.disk.flip(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, 4) + 156 + 70);  // flipped back
     world.open_in_same_life();
@@ -172,8 +175,8 @@ TEST(Recovery, a_bad_record_before_a_later_batch_is_damage) {
         KilledLog world;
         world.disk.flip(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, bad) + 70);
         world.open_again();
-        ASSERT_EQ(world.log->faulty_from(), Sequence(bad)) << bad;
-        EXPECT_EQ(world.log->last_sequence().value, bad - 1);
+        ASSERT_EQ(world.log->faulty_from(), first_of(bad)) << bad;
+        EXPECT_EQ(number_of(world.log->last_sequence()), bad - 1);
         EXPECT_TRUE(world.log->append(Record{}).is(ErrorCode::DAMAGED));
         ASSERT_TRUE(world.run([&](Fiber& fiber) { world.expect_all(fiber); }));
         const std::size_t files = world.segments().size();
@@ -181,7 +184,7 @@ TEST(Recovery, a_bad_record_before_a_later_batch_is_damage) {
         EXPECT_EQ(world.segments().size(), files);
         // And it is found again: nothing was made to look sound.
         world.reopen(false);
-        EXPECT_EQ(world.log->faulty_from(), Sequence(bad));
+        EXPECT_EQ(world.log->faulty_from(), first_of(bad));
     }
 }
 
@@ -193,7 +196,7 @@ TEST(Recovery, every_bad_length_in_a_synced_record_is_damage_and_stops_there) {
         const std::uint64_t at = world.offset_of(FIRST_SEGMENT, 15);
         store_be(world.disk.bytes(FIRST_SEGMENT).data() + at, length);
         world.open_again();
-        EXPECT_EQ(world.log->faulty_from(), Sequence(15)) << length;
+        EXPECT_EQ(world.log->faulty_from(), first_of(15)) << length;
     }
 }
 
@@ -250,7 +253,7 @@ TEST(Recovery, a_damaged_head_is_damage_when_its_records_are_whole) {
     KilledLog world;
     world.disk.flip(FIRST_SEGMENT, 0);
     world.open_again();
-    EXPECT_EQ(world.log->faulty_from(), Sequence(1));
+    EXPECT_EQ(world.log->faulty_from(), first_of(1));
 }
 
 TEST(Recovery, a_torn_first_batch_may_take_the_head_with_it) {
@@ -322,7 +325,7 @@ TEST(Recovery, a_lost_write_in_a_synced_batch_is_damage) {
     std::fill(bytes.begin() + static_cast<std::ptrdiff_t>(from),
               bytes.begin() + static_cast<std::ptrdiff_t>(to), std::byte{0});
     world.open_again();
-    EXPECT_EQ(world.log->faulty_from(), Sequence(11));
+    EXPECT_EQ(world.log->faulty_from(), first_of(11));
 }
 
 TEST(Recovery, a_segment_whose_records_all_stand_back_to_back_is_read) {
@@ -356,7 +359,7 @@ TEST(Recovery, a_segment_found_by_name_is_made_durable_before_it_is_appended_to)
         });
         world.reopen(false);
         world.append_batches({1, 1});
-        const std::uint64_t count = world.log->flushed_sequence().value;
+        const std::uint64_t count = number_of(world.log->flushed_sequence());
         world.reopen(true);
         world.expect_readable(count);
     }
@@ -378,8 +381,8 @@ void run_lives(std::uint64_t seed) {
             const auto opened = world.open_in(fiber);
             ASSERT_TRUE(opened.ok()) << opened.error().to_string();
             ASSERT_FALSE(world.log->faulty_from().has_value()) << world.life->log.lines.back();
-            ASSERT_GE(world.log->flushed_sequence().value, promised_before);
-            world.promised = world.log->flushed_sequence().value;
+            ASSERT_GE(number_of(world.log->flushed_sequence()), promised_before);
+            world.promised = number_of(world.log->flushed_sequence());
             for (int i = 0; i < 60; ++i) {
                 const std::uint64_t count = rng.one_in(3) ? 1 : 1 + rng.below(6);
                 for (std::uint64_t k = 0; k < count; ++k) {
@@ -397,7 +400,7 @@ void run_lives(std::uint64_t seed) {
     }
     world.open();
     ASSERT_FALSE(world.log->faulty_from().has_value()) << world.life->log.lines.back();
-    ASSERT_GE(world.log->flushed_sequence().value, world.promised);
+    ASSERT_GE(number_of(world.log->flushed_sequence()), world.promised);
     ASSERT_TRUE(world.run([&](Fiber& fiber) { world.expect_all(fiber); }));
 }
 
@@ -432,13 +435,13 @@ TEST(Recovery, a_power_loss_at_each_operation_and_in_the_recovery_after_it_loses
             world.disk.stop_at = world.disk.operations + again;
             world.run([&](Fiber& fiber) {
                 ASSERT_TRUE(world.open_in(fiber).ok());
-                world.promised = std::max(world.promised, world.log->flushed_sequence().value);
+                world.promised = std::max(world.promised, number_of(world.log->flushed_sequence()));
             });
         }
         world.restart(true);
         world.open();
         ASSERT_FALSE(world.log->faulty_from().has_value()) << world.life->log.lines.back();
-        ASSERT_GE(world.log->flushed_sequence().value, world.promised);
+        ASSERT_GE(number_of(world.log->flushed_sequence()), world.promised);
         ASSERT_TRUE(world.run([&](Fiber& fiber) { world.expect_all(fiber); }));
     }
 }

@@ -121,7 +121,7 @@ TEST_F(BlockLayout, does_not_serve_another_log_s_block) {
         node.disk().durable_read_part("topics/1/1/00000000000000000001.seg", offset, BLOCK_BYTES);
     node.disk().overwrite(FIRST_SEGMENT, offset, foreign);
     crash_and_recover();
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(2));
 }
 
 TEST_F(BlockLayout, reads_all_of_the_batch_that_follows_a_corrupt_record) {
@@ -137,11 +137,11 @@ TEST_F(BlockLayout, reads_all_of_the_batch_that_follows_a_corrupt_record) {
     node.disk().overwrite(FIRST_SEGMENT, block_with(FIRST_SEGMENT, "corrupt"),
                           ByteVector(BLOCK_BYTES));
     crash_and_recover();
-    ASSERT_EQ(logs[0]->faulty_from(), Sequence(2));
+    ASSERT_EQ(logs[0]->faulty_from(), first_of(2));
     EXPECT_EQ(uncertain_count, 0);
-    const std::vector<EpochRun> readable{{LeaderEpoch(1), Sequence(1), Sequence(1)},
-                                         {LeaderEpoch(2), Sequence(3), Sequence(3)},
-                                         {LeaderEpoch(3), Sequence(4), Sequence(5)}};
+    const std::vector<EpochRun> readable{{LeaderEpoch(1), first_of(1), last_of(1)},
+                                         {LeaderEpoch(2), first_of(3), last_of(3)},
+                                         {LeaderEpoch(3), first_of(4), last_of(5)}};
     run([&](Fiber& fiber) { EXPECT_EQ(logs[0]->runs_behind_damage(fiber).value(), readable); });
 }
 
@@ -155,12 +155,12 @@ TEST_F(BlockLayout, does_not_take_a_segment_that_is_being_truncated_for_corrupt)
     bool is_truncated = false;
     int overtaken_count = 0;
     node.scheduler().spawn("truncates", [&](Fiber& fiber) {
-        EXPECT_TRUE(log.cut(fiber, Sequence(1)).ok());
+        EXPECT_TRUE(log.cut(fiber, last_of(1)).ok());
         is_truncated = true;
     });
     run([&](Fiber& fiber) {
         for (std::uint64_t i = 0; !is_truncated; ++i) {
-            const Result<Scrubbed> scrubbed = log.scrub(fiber, Sequence(3 + i % 3), 1);
+            const Result<Scrubbed> scrubbed = log.scrub(fiber, last_of(3 + i % 3), 1);
             ASSERT_TRUE(scrubbed.ok() || scrubbed.is(ErrorCode::NOT_FOUND))
                 << scrubbed.error().to_string();
             ASSERT_FALSE(log.faulty_from().has_value());

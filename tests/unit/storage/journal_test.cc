@@ -34,7 +34,7 @@ TEST_F(JournaledLogs, recovery_repeats_a_failed_round_if_the_file_that_ended_it_
     ASSERT_TRUE(node.disk().flip_bit("journal/00000000000000000002.jnl", 20, 0));
     recover();
     EXPECT_EQ(loss, JournalLoss::ROUNDS);
-    ASSERT_EQ(logs[0]->flushed_sequence(), Sequence(2));
+    ASSERT_EQ(logs[0]->flushed_sequence(), last_of(2));
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"synced", "cached"}));
 }
@@ -51,7 +51,7 @@ TEST_F(JournaledLogs, are_in_their_segments_before_a_journal_file_is_freed) {
 TEST_F(JournaledLogs, do_not_get_truncated_records_back) {
     for (const char* value : {"a", "b", "c"})
         append_and_commit(0, value);
-    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, last_of(1)).ok()); });
     crash_and_recover();
     EXPECT_EQ(values_of(0), Values{"a"});
     append_and_commit(0, "d", 2);
@@ -109,8 +109,8 @@ TEST_F(JournaledLogs, are_corrupt_and_not_empty_when_their_files_disappear) {
     clean();
     remove_files_in("topics/1/2");
     crash_and_recover();
-    EXPECT_EQ(logs[2]->faulty_from(), Sequence(1));
-    EXPECT_EQ(logs[2]->end().last, Sequence(1));
+    EXPECT_EQ(logs[2]->faulty_from(), first_of(1));
+    EXPECT_EQ(logs[2]->end().last, last_of(1));
     EXPECT_FALSE(logs[1]->faulty_from());
 }
 
@@ -143,17 +143,17 @@ TEST_F(JournaledLogs, keep_their_sequences_across_a_trimmed_start) {
         append_and_commit(0, value);
     for (const std::uint64_t through : {2u, 3u}) {
         run([&](Fiber& fiber) {
-            ASSERT_EQ(logs[0]->plan_trim(Sequence(through)), Sequence(through));
-            ASSERT_TRUE(logs[0]->trim(fiber, Sequence(through), {}).ok());
-            EXPECT_TRUE(logs[0]->read(fiber, Sequence(1), Sequence(1), 1).is(ErrorCode::NOT_FOUND));
+            ASSERT_EQ(logs[0]->plan_trim(last_of(through)), last_of(through));
+            ASSERT_TRUE(logs[0]->trim(fiber, last_of(through), {}).ok());
+            EXPECT_TRUE(logs[0]->read(fiber, last_of(1), last_of(1), 1).is(ErrorCode::NOT_FOUND));
         });
         crash_and_recover();
         EXPECT_EQ(values_of(0), Values(3 - through, value));
-        EXPECT_EQ(logs[0]->end(), (LogEnd{Sequence(3), LeaderEpoch(1)}));
+        EXPECT_EQ(logs[0]->end(), (LogEnd{last_of(3), LeaderEpoch(1)}));
     }
     append_and_commit(0, "next");
     crash_and_recover();
-    EXPECT_EQ(logs[0]->last_sequence(), Sequence(4));
+    EXPECT_EQ(logs[0]->last_sequence(), last_of(4));
     EXPECT_EQ(values_of(0), Values{"next"});
 }
 
@@ -165,14 +165,14 @@ TEST_P(SplitLog, keeps_its_records_wherever_the_power_fails) {
         append_and_commit(0, value);
     bool has_ended = false;
     node.scheduler().spawn("split", [&](Fiber& fiber) {
-        ASSERT_EQ(logs[0]->plan_split(Sequence(2)), Sequence(2));
-        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(2), {}).ok());
+        ASSERT_EQ(logs[0]->plan_split(last_of(2)), last_of(2));
+        ASSERT_TRUE(logs[0]->trim(fiber, last_of(2), {}).ok());
         has_ended = true;
     });
     for (int step = 0; step < GetParam() && !has_ended; ++step)
         ASSERT_TRUE(world.step(NEVER));
     crash_and_recover();
-    const bool is_trimmed = logs[0]->trimmed().last == Sequence(2);
+    const bool is_trimmed = logs[0]->trimmed().last == last_of(2);
     EXPECT_TRUE(is_trimmed || !has_ended);
     append_and_commit(0, "e");
     crash_and_recover();
@@ -184,15 +184,15 @@ TEST_F(JournaledLogs, take_records_while_a_segment_is_split) {
     for (const char* value : {"a", "b", "c"})
         append_and_commit(0, value);
     run([&](Fiber& fiber) {
-        ASSERT_EQ(logs[0]->plan_split(Sequence(1)), Sequence(1));
+        ASSERT_EQ(logs[0]->plan_split(last_of(1)), last_of(1));
         node.scheduler().spawn("append", [this](Fiber&) { append(0, "d"); });
-        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(1), {}).ok());
+        ASSERT_TRUE(logs[0]->trim(fiber, last_of(1), {}).ok());
     });
     append_and_commit(0, "e");
     clean();
     EXPECT_EQ(values_of(0), (Values{"b", "c", "d", "e"}));
     EXPECT_EQ(
-        std::ranges::count(node.disk().cached_names("topics/1/0"), segment_file_name(Sequence(1))),
+        std::ranges::count(node.disk().cached_names("topics/1/0"), segment_file_name(first_of(1))),
         0);
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"b", "c", "d", "e"}));
@@ -213,13 +213,13 @@ TEST_F(JournaledLogs, remove_indexes_and_the_copy_of_a_failed_split_with_the_tri
                operation.path.ends_with(NEXT_START_FILE_NAME);
     };
     run([this](Fiber& fiber) {
-        ASSERT_EQ(logs[0]->plan_split(Sequence(3)), Sequence(3));
-        ASSERT_FALSE(logs[0]->trim(fiber, Sequence(3), {}).ok());
+        ASSERT_EQ(logs[0]->plan_split(last_of(3)), last_of(3));
+        ASSERT_FALSE(logs[0]->trim(fiber, last_of(3), {}).ok());
     });
     node.disk().faults().fails = nullptr;
     ASSERT_EQ(count_of(".seg.tmp"), 1);
     ASSERT_GT(count_of(".idx"), 0);
-    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->trim(fiber, Sequence(4), {}).ok()); });
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->trim(fiber, last_of(4), {}).ok()); });
     for (const char* suffix : {".seg", ".idx", ".seg.tmp"})
         EXPECT_EQ(count_of(suffix), 0) << suffix;
 }
@@ -261,16 +261,16 @@ class KilledLog : public JournaledLogs {
 TEST_F(KilledLog, opens_without_a_sync_when_all_its_names_are_durable) {
     store_three_segments();
     EXPECT_FALSE(kill_and_recover().has_value());
-    EXPECT_EQ(logs[0]->last_sequence(), Sequence(3));
+    EXPECT_EQ(logs[0]->last_sequence(), last_of(3));
 }
 
 TEST_F(KilledLog, makes_its_new_start_durable_before_it_removes_the_trimmed_segments) {
     store_three_segments();
     run_until_the_directory_sync(
-        [this](Fiber& fiber) { return logs[0]->trim(fiber, Sequence(2), {}); });
+        [this](Fiber& fiber) { return logs[0]->trim(fiber, last_of(2), {}); });
     EXPECT_EQ(kill_and_recover(), sim::DiskOp::SYNC_FOLDER);
     crash_and_recover();
-    EXPECT_EQ(logs[0]->trimmed().last, Sequence(2));
+    EXPECT_EQ(logs[0]->trimmed().last, last_of(2));
 }
 
 // As after a purge on a full disk.
@@ -290,7 +290,7 @@ TEST_F(KilledLog, makes_the_checkpoint_of_a_truncation_durable_before_it_uses_it
         append_and_commit(0, value);
     clean();
     const std::uint64_t old_cut_id = logs[0]->cut_id();
-    run_until_the_directory_sync([this](Fiber& fiber) { return logs[0]->cut(fiber, Sequence(1)); });
+    run_until_the_directory_sync([this](Fiber& fiber) { return logs[0]->cut(fiber, last_of(1)); });
     EXPECT_EQ(kill_and_recover(), sim::DiskOp::SYNC_FOLDER);
     EXPECT_NE(logs[0]->cut_id(), old_cut_id);
     append_and_commit(0, "c", 2);
@@ -304,17 +304,17 @@ TEST_F(JournaledLogs, keep_a_corrupt_start_file_only_until_they_are_repaired) {
     append_and_commit(0, "a");
     ByteVector records;
     run([&](Fiber& fiber) {
-        encode_record(records, logs[0]->read(fiber, Sequence(1), Sequence(1), 1)->records.front());
-        ASSERT_TRUE(logs[0]->trim(fiber, Sequence(1), {}).ok());
+        encode_record(records, logs[0]->read(fiber, last_of(1), last_of(1), 1)->records.front());
+        ASSERT_TRUE(logs[0]->trim(fiber, last_of(1), {}).ok());
         ASSERT_TRUE(node.disk().sync_folder(fiber, directory).ok());
     });
     ASSERT_TRUE(node.disk().flip_bit(start, 12, 0));
     crash_and_recover();
-    ASSERT_EQ(logs[0]->faulty_from(), Sequence(1));
+    ASSERT_EQ(logs[0]->faulty_from(), first_of(1));
     EXPECT_EQ(std::ranges::count(node.disk().durable_files(directory), start), 1);
 
     run([&](Fiber& fiber) {
-        ASSERT_TRUE(create_segment(fiber, env->disk, directory, Sequence(1), records).ok());
+        ASSERT_TRUE(create_segment(fiber, env->disk, directory, first_of(1), records).ok());
     });
     crash_and_recover();
     EXPECT_EQ(values_of(0), Values{"a"});
@@ -371,7 +371,7 @@ TEST_F(JournaledLogs, claim_in_the_manifest_what_a_corrupt_log_held_before_the_c
             ASSERT_TRUE(log->close(fiber).ok());
         logs.clear();
         ASSERT_TRUE(journal->close(fiber).ok());
-        ASSERT_TRUE(node.disk().remove(fiber, "topics/1/0/" + segment_file_name(Sequence(1))).ok());
+        ASSERT_TRUE(node.disk().remove(fiber, "topics/1/0/" + segment_file_name(first_of(1))).ok());
         ASSERT_TRUE(node.disk().sync_folder(fiber, "topics/1/0").ok());
         journal = std::make_unique<Journal>(*env, journal_options);
         log_options.journal = journal.get();
@@ -381,16 +381,16 @@ TEST_F(JournaledLogs, claim_in_the_manifest_what_a_corrupt_log_held_before_the_c
                            .value());
         ASSERT_TRUE(journal->create(fiber).ok());
         journal->enable();
-        ASSERT_TRUE(journal->save_progress(fiber, log_options.key, Sequence(3)).ok());
+        ASSERT_TRUE(journal->save_progress(fiber, log_options.key, last_of(3)).ok());
     });
     remove_files_in("topics/1/0");
     crash_and_recover();
-    EXPECT_EQ(logs[0]->end().last, Sequence(3));
+    EXPECT_EQ(logs[0]->end().last, last_of(3));
 }
 
 TEST_F(JournaledLogs, keep_a_record_s_extensions) {
     run([this](Fiber&) {
-        Record record;
+        Record record = testing::numbered_record(1);
         record.value = as_byte_span("value");
         record.extensions = as_byte_span("a field of a later release");
         ASSERT_TRUE(logs[0]->append(record).ok());
@@ -399,7 +399,7 @@ TEST_F(JournaledLogs, keep_a_record_s_extensions) {
     for (int i = 0; i < 2; ++i) {
         crash_and_recover();
         run([this](Fiber& fiber) {
-            const RecordBatch batch = logs[0]->read(fiber, Sequence(1), Sequence(1), 1).value();
+            const RecordBatch batch = logs[0]->read(fiber, last_of(1), last_of(1), 1).value();
             EXPECT_EQ(as_string_view(batch.records[0].value), "value");
             EXPECT_EQ(as_string_view(batch.records[0].extensions), "a field of a later release");
         });

@@ -11,8 +11,12 @@
 #include "core/node/reserving_disk.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
+#include "tests/unit/log/mixed_spans.h"
 
 namespace mortar::journal_test {
+
+using testing::first_of;
+using testing::last_of;
 
 inline constexpr std::uint16_t LOG_COUNT = 8;
 inline constexpr const char* FIRST_FILE = "journal/00000000000000000001.jnl";
@@ -79,7 +83,8 @@ class JournaledLogs : public ::testing::Test {
         });
     }
     void append(std::size_t log, const std::string& value, std::uint64_t epoch = 1) {
-        Record record;
+        Record record =
+            testing::numbered_record(testing::number_of(logs[log]->last_sequence()) + 1);
         record.leader_epoch = LeaderEpoch(epoch);
         record.value = as_byte_span(value);
         ASSERT_TRUE(logs[log]->append(record).ok());
@@ -104,6 +109,7 @@ class JournaledLogs : public ::testing::Test {
                  at = at.next()) {
                 const RecordBatch batch = log.read(fiber, at, at, 1).value();
                 values.emplace_back(as_string_view(batch.records.front().value));
+                at = batch.records.front().last();
             }
         });
         return values;

@@ -25,7 +25,7 @@ class Truncation : public JournaledLogs {
     }
 
     static std::string segment(std::uint64_t base) {
-        return std::string(DIRECTORY) + "/" + segment_file_name(Sequence(base));
+        return std::string(DIRECTORY) + "/" + segment_file_name(first_of(base));
     }
     void corrupt(std::string_view value) {
         const ByteVector file = node.disk().durable_read(segment(1)).value();
@@ -38,7 +38,7 @@ class Truncation : public JournaledLogs {
     }
     void truncate_after_the_first() {
         run([this](Fiber& fiber) {
-            ASSERT_TRUE(logs[0]->cut(fiber, Sequence(1)).ok());
+            ASSERT_TRUE(logs[0]->cut(fiber, last_of(1)).ok());
             ASSERT_TRUE(logs[0]->make_durable(fiber).ok());
         });
     }
@@ -54,12 +54,13 @@ class Truncation : public JournaledLogs {
             append_and_commit(0, value);
         ByteVector records;
         run([&](Fiber& fiber) {
-            for (Sequence at(1); at <= Sequence(5); at = at.next())
-                encode_record(records, logs[0]->read(fiber, at, at, 1)->records.front());
+            for (std::uint64_t i = 1; i <= 5; ++i)
+                encode_record(records,
+                              logs[0]->read(fiber, first_of(i), first_of(i), 1)->records.front());
         });
         corrupt("second");
         crash_and_recover();
-        EXPECT_EQ(logs[0]->end().last, Sequence(6));
+        EXPECT_EQ(logs[0]->end().last, last_of(6));
         Result<void> placed;
         run([&](Fiber& fiber) {
             SegmentRewrite rewrite =
@@ -99,8 +100,8 @@ TEST_F(Truncation, leaves_a_corrupt_log_when_its_segment_is_lost_after_a_later_c
     clean();
     lose(segment(2));
     crash_and_recover();
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
-    EXPECT_EQ(logs[0]->end(), (LogEnd{Sequence(2), LeaderEpoch(2)}));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(2));
+    EXPECT_EQ(logs[0]->end(), (LogEnd{last_of(2), LeaderEpoch(2)}));
     EXPECT_GE(uncertain_count, 1);
 }
 
@@ -110,17 +111,17 @@ TEST_F(Truncation, leaves_a_repairable_log_when_its_segment_is_lost_before_later
     append_and_commit(0, "removed too", 2);
     ByteVector record;
     run([&](Fiber& fiber) {
-        encode_record(record, logs[0]->read(fiber, Sequence(2), Sequence(2), 1)->records.front());
-        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+        encode_record(record, logs[0]->read(fiber, last_of(2), last_of(2), 1)->records.front());
+        ASSERT_TRUE(logs[0]->cut(fiber, last_of(2)).ok());
     });
     append_and_commit(0, "last", 3);
     clean();
     lose(segment(2));
     crash_and_recover();
-    ASSERT_EQ(logs[0]->damaged_part(), (DamagedPart{Sequence(2), Sequence(2), false}));
+    ASSERT_EQ(logs[0]->damaged_part(), (DamagedPart{first_of(2), last_of(2), false}));
     run([&](Fiber& fiber) {
         EXPECT_TRUE(logs[0]->runs_behind_damage(fiber).ok());
-        ASSERT_TRUE(create_segment(fiber, env->disk, DIRECTORY, Sequence(2), record).ok());
+        ASSERT_TRUE(create_segment(fiber, env->disk, DIRECTORY, first_of(2), record).ok());
     });
     crash_and_recover();
     EXPECT_EQ(values_of(0), (Values{"first", "later", "last"}));
@@ -129,7 +130,7 @@ TEST_F(Truncation, leaves_a_repairable_log_when_its_segment_is_lost_before_later
 TEST_F(Truncation, to_an_empty_log_does_not_come_undone_when_the_checkpoint_is_lost) {
     append_and_commit(1, "removed");
     run([this](Fiber& fiber) {
-        ASSERT_TRUE(logs[1]->cut(fiber, Sequence(0)).ok());
+        ASSERT_TRUE(logs[1]->cut(fiber, last_of(0)).ok());
         ASSERT_TRUE(logs[1]->make_durable(fiber).ok());
     });
     remove_files_in("topics/1/1");
@@ -157,7 +158,7 @@ TEST_F(Truncation, leaves_a_corrupt_log_when_its_segment_and_its_checkpoint_are_
     lose(std::string(DIRECTORY) + "/checkpoint.mqc");
     crash_and_recover();
     // Like an old copy, it ends in an earlier epoch than the journal.
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(4));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(4));
     EXPECT_GE(uncertain_count, 1);
 }
 
@@ -166,7 +167,7 @@ TEST_F(Truncation, without_later_records_leaves_a_corrupt_log_when_both_files_ar
     lose(segment(2));
     lose(std::string(DIRECTORY) + "/checkpoint.mqc");
     crash_and_recover();
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(3));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(3));
 }
 
 TEST_F(Truncation, leaves_a_usable_log_when_only_its_checkpoint_is_lost) {
@@ -183,11 +184,11 @@ TEST_F(Truncation, is_remembered_after_an_earlier_cut_of_the_same_log_was_interr
     append_and_commit(0, "later", 2);
     append_and_commit(0, "removed too", 2);
     run([this](Fiber& fiber) {
-        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+        ASSERT_TRUE(logs[0]->cut(fiber, last_of(2)).ok());
         ASSERT_TRUE(logs[0]->make_durable(fiber).ok());
     });
     fail_renames_to(".seg");
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, last_of(1)).ok()); });
     node.disk().faults().fails = nullptr;
     crash_and_recover();
     run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->make_durable(fiber).ok()); });
@@ -200,11 +201,11 @@ TEST_F(Truncation, is_remembered_after_an_earlier_cut_of_the_same_log_was_interr
 TEST_F(Truncation, that_stopped_between_its_renames_leaves_an_intact_log) {
     for (std::uint64_t kept = 3; kept <= 4; ++kept) {
         append_and_commit(0, "removed", kept);
-        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(kept)).ok()); });
+        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, last_of(kept)).ok()); });
         append_and_commit(0, "kept", kept + 1);
     }
     fail_renames_to(segment(2));
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, last_of(1)).ok()); });
     node.disk().faults().fails = nullptr;
     for (int start = 0; start < 2; ++start) {
         crash_and_recover();
@@ -219,15 +220,15 @@ TEST_F(Truncation, keeps_only_the_latest_points) {
     for (std::uint64_t kept = 4; kept <= TRUNCATION_POINTS_MAX + 4; ++kept) {
         append_and_commit(0, "kept", kept);
         append_and_commit(0, "removed", kept);
-        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(kept)).ok()); });
+        run([&](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, last_of(kept)).ok()); });
     }
     crash_and_recover();
     run([this](Fiber& fiber) {
         const Checkpoint saved = read_checkpoint(fiber, env->disk, DIRECTORY).value().value();
         ASSERT_EQ(saved.truncation_points.size(), TRUNCATION_POINTS_MAX);
-        EXPECT_EQ(saved.truncation_points.front(), Sequence(6));
+        EXPECT_EQ(saved.truncation_points.front(), first_of(6));
     });
-    EXPECT_EQ(logs[0]->end().last, Sequence(TRUNCATION_POINTS_MAX + 4));
+    EXPECT_EQ(logs[0]->end().last, last_of(TRUNCATION_POINTS_MAX + 4));
     EXPECT_EQ(uncertain_count, 0);
 }
 
@@ -235,20 +236,20 @@ TEST_F(Truncation, that_was_interrupted_does_not_hide_a_lost_segment) {
     truncate_after_the_first();
     append_and_commit(0, "later", 2);
     append_and_commit(0, "removed too", 2);
-    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_TRUE(logs[0]->cut(fiber, last_of(2)).ok()); });
     append_and_commit(0, "last", 3);
     clean();
     lose(segment(2));
     crash_and_recover();
     fail_renames_to(".seg");
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, last_of(1)).ok()); });
     crash_and_recover();
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(2));
 }
 
 TEST_F(Truncation, that_was_interrupted_is_no_loss_and_the_log_opens_without_a_new_segment) {
     fail_renames_to(".seg");
-    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, Sequence(1)).ok()); });
+    run([this](Fiber& fiber) { ASSERT_FALSE(logs[0]->cut(fiber, last_of(1)).ok()); });
     crash_and_recover();
     append_and_commit(0, "later", 2);
     clean();
@@ -262,19 +263,19 @@ TEST_F(Truncation, makes_the_log_refuse_to_weigh_a_split_meanwhile) {
     run([this](Fiber& fiber) {
         Result<std::uint64_t> meanwhile = 0;
         node.scheduler().spawn(
-            "trimmer", [&](Fiber& own) { meanwhile = logs[0]->bytes_through(own, Sequence(1)); });
-        ASSERT_TRUE(logs[0]->cut(fiber, Sequence(2)).ok());
+            "trimmer", [&](Fiber& own) { meanwhile = logs[0]->bytes_through(own, last_of(1)); });
+        ASSERT_TRUE(logs[0]->cut(fiber, last_of(2)).ok());
         EXPECT_TRUE(meanwhile.is(ErrorCode::LOG_CLOSED));
-        EXPECT_GT(logs[0]->bytes_through(fiber, Sequence(1)).value(), 0u);
+        EXPECT_GT(logs[0]->bytes_through(fiber, last_of(1)).value(), 0u);
     });
 }
 
 TEST_F(Truncation, reports_the_corruption_of_its_last_kept_record) {
     corrupt("second");
     run([this](Fiber& fiber) {
-        EXPECT_TRUE(logs[0]->cut(fiber, Sequence(2)).is(ErrorCode::DAMAGED));
+        EXPECT_TRUE(logs[0]->cut(fiber, last_of(2)).is(ErrorCode::DAMAGED));
     });
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(2));
     EXPECT_FALSE(logs[0]->failure());
     truncate_after_the_first();
     append_and_commit(0, "later", 2);
@@ -285,7 +286,7 @@ TEST_F(Truncation, reports_the_corruption_of_its_last_kept_record) {
 TEST_F(Truncation, that_met_corruption_leaves_a_log_that_closes_for_its_repair) {
     corrupt("second");
     run([this](Fiber& fiber) {
-        EXPECT_TRUE(logs[0]->cut(fiber, Sequence(2)).is(ErrorCode::DAMAGED));
+        EXPECT_TRUE(logs[0]->cut(fiber, last_of(2)).is(ErrorCode::DAMAGED));
         EXPECT_TRUE(logs[0]->close(fiber).ok());
     });
 }
@@ -301,8 +302,8 @@ TEST_F(Truncation, by_an_interrupted_repair_still_claims_what_only_the_journal_h
     ASSERT_FALSE(repair_through_the_fifth().ok());
     node.disk().faults().fails = nullptr;
     crash_and_recover();
-    EXPECT_EQ(logs[0]->faulty_from(), Sequence(2));
-    EXPECT_EQ(logs[0]->end().last, Sequence(5));
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(2));
+    EXPECT_EQ(logs[0]->end().last, last_of(5));
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "core/base/hash.h"
+#include "core/batch/expansion.h"
 #include "core/log/checked_file.h"
 #include "core/log/log_start.h"
 #include "core/log/record.h"
@@ -50,6 +51,24 @@ Result<bool> read_payload(Fiber& fiber, const Source& source, std::size_t size,
 
 bool holds_messages(const Catalog& catalog, const BackupManifest::Log& log) {
     return log.key.topic_id != LEDGER_TOPIC && log.key.topic_id != catalog.kafka_offsets_topic();
+}
+
+bool may_hold_batches(const Catalog& catalog, const BackupManifest::Log& log) {
+    return catalog.features().stored_batches && holds_messages(catalog, log);
+}
+
+// It decodes only a batch that has gaps and is partly purged.
+Result<std::uint64_t> count_messages_from(const Record& record, Sequence first) {
+    const std::uint64_t total = MORTAR_TRY(message_count_of(record));
+    if (total == 0 || first == record.sequence) return total;
+    if (total == record.span) return sequence_distance(first, record.last().next());
+    std::uint64_t count = 0;
+    Yielder never;
+    BatchExpander expander(record);
+    while (MORTAR_TRY(expander.next(never))) {
+        if (expander.sequence() >= first) ++count;
+    }
+    return count;
 }
 
 }  // namespace
@@ -111,12 +130,17 @@ Result<void> Contents::add_start(ByteSpan payload) {
     const BackupManifest::Log& log = manifest_.logs[log_index_];
     const std::string name = "the start of log " + log_name(log.key);
     const LogStart start = MORTAR_TRY(decode_log_start(payload, name));
-    if (start.trimmed.last != log.trimmed || start.trimmed.leader_epoch < last_epoch_ ||
-        start.trimmed.leader_epoch > manifest_.leader_epoch ||
-        MORTAR_TRY(ProducerWindows::decode(start.state, name)).through != log.trimmed)
+    // If the catalog's start is inside a batch, the log starts with that batch, which may be its very first record.
+    const auto [last, leader_epoch] = start.trimmed;
+    const bool is_in_place =
+        may_hold_batches(manifest_.catalog, log) ? last <= log.trimmed : last == log.trimmed;
+    if (!is_in_place || (last > Sequence(0) && leader_epoch < last_epoch_) ||
+        leader_epoch > manifest_.leader_epoch ||
+        MORTAR_TRY(ProducerWindows::decode(start.state, name)).through != last)
         return corrupt(name + " does not match the manifest");
     lacks_start_ = false;
-    last_epoch_ = start.trimmed.leader_epoch;
+    last_ = last;
+    last_epoch_ = std::max(last_epoch_, leader_epoch);
     if (last_ == log.last) enter_log(log_index_ + 1);
     return {};
 }
@@ -125,20 +149,38 @@ Result<void> Contents::add_records(ByteSpan payload) {
     const BackupManifest::Log& log = manifest_.logs[log_index_];
     do {
         const Result<Record> record = parse_record(payload);
-        if (!record.ok() || record->sequence != last_.next() || record->sequence > log.last ||
-            record->leader_epoch < last_epoch_ || record->leader_epoch > manifest_.leader_epoch) {
+        if (!record.ok() || !may_follow(*record) || !count_messages(*record).ok()) {
             return corrupt("record " + std::to_string(last_.next().value) + " of log " +
                            log_name(log.key) + " is missing or corrupt");
         }
-        last_ = record->sequence;
+        last_ = record->last();
         last_epoch_ = record->leader_epoch;
-        if (holds_messages(manifest_.catalog, log)) ++messages_added_;
         if (log.key.topic_id != TopicId(0) &&
             log.key.topic_id == manifest_.catalog.kafka_offsets_topic())
             add_group_record(record->value);
         payload = payload.subspan(record_bytes(*record));
     } while (!payload.empty());
     if (last_ == log.last) enter_log(log_index_ + 1);
+    return {};
+}
+
+bool Contents::may_follow(const Record& record) const {
+    const BackupManifest::Log& log = manifest_.logs[log_index_];
+    if (has_span(record.kind) && !may_hold_batches(manifest_.catalog, log)) return false;
+    return record.sequence == last_.next() && record.last() > log.trimmed &&
+           record.last() <= log.last && record.leader_epoch >= last_epoch_ &&
+           record.leader_epoch <= manifest_.leader_epoch;
+}
+
+Result<void> Contents::count_messages(const Record& record) {
+    const BackupManifest::Log& log = manifest_.logs[log_index_];
+    if (!holds_messages(manifest_.catalog, log)) return {};
+    const Sequence first = std::max(record.sequence, log.trimmed.next());
+    const std::uint64_t count = MORTAR_TRY(count_messages_from(record, first));
+    const std::uint64_t gap_count = sequence_distance(first, record.last().next()) - count;
+    messages_added_ += count;
+    message_count_ -= gap_count;
+    if (gap_count > 0) gap_counts_[log_index_] += gap_count;
     return {};
 }
 
@@ -159,9 +201,10 @@ void Contents::delete_current_topic() {
     for (std::size_t i = 0; i < manifest_.logs.size(); ++i) {
         const BackupManifest::Log& log = manifest_.logs[i];
         if (!is_same_topic(log.key.topic_id, source)) continue;
-        message_count_ -= sequence_distance(log.trimmed, log.last);
+        message_count_ -= sequence_distance(log.trimmed, log.last) - gap_counts_[i];
+        const Sequence added = i < log_index_ ? log.last : std::max(last_, log.trimmed);
         if (i <= log_index_)
-            messages_added_ -= sequence_distance(log.trimmed, i < log_index_ ? log.last : last_);
+            messages_added_ -= sequence_distance(log.trimmed, added) - gap_counts_[i];
         next_index = i + 1;
     }
     enter_log(next_index);

@@ -11,6 +11,7 @@
 #include <set>
 
 #include "core/env/fiber.h"
+#include "core/log/record.h"
 #include "core/meta/backup_manifest.h"
 
 namespace mortar::backup {
@@ -48,7 +49,7 @@ class Contents {
     std::size_t group_count() const {
         return manifest_.catalog.groups().size() + kafka_groups_.size();
     }
-    // Messages and dead letters.
+    // Messages and dead letters, without purged ones. Until the archive is complete, the total includes the gaps that are yet to come.
     std::uint64_t message_count() const { return message_count_; }
     std::uint64_t messages_added() const { return messages_added_; }
 
@@ -56,6 +57,8 @@ class Contents {
     Result<void> add_manifest(ByteSpan payload);
     Result<void> add_start(ByteSpan payload);
     Result<void> add_records(ByteSpan payload);
+    bool may_follow(const Record& record) const;
+    Result<void> count_messages(const Record& record);
     void add_group_record(ByteSpan value);
     void delete_current_topic();
     void enter_log(std::size_t index);
@@ -72,6 +75,7 @@ class Contents {
     std::set<std::string> kafka_groups_;
     std::uint64_t message_count_ = 0;
     std::uint64_t messages_added_ = 0;
+    std::map<std::size_t, std::uint64_t> gap_counts_;  // sequences without a message, by log index
 };
 
 using Sink = std::function<Result<void>(Fiber&, ByteSpan bytes)>;

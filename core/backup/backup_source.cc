@@ -202,11 +202,21 @@ Result<Partition*> BackupSource::find_range(const wire::BackupRequest& request) 
 Result<ByteVector> BackupSource::read_start(Fiber& fiber, const wire::BackupRequest& request) {
     Partition* log = MORTAR_TRY(find_range(request));
     MORTAR_ASSERT(log->trimmed().last <= request.through);
-    LogStart start{log->trimmed(), windows_through(log->windows(), request.through)};
-    if (start.trimmed.last != request.through) {
-        const Result<LeaderEpoch> written_in = log->epoch_at(fiber, request.through);
+    // A batch is copied whole, unless it is expanded for the client. The catalog hides its purged messages.
+    Sequence through = request.through;
+    const Catalog& catalog = metadata_.catalog();
+    if (through != log->trimmed().last && catalog.features().stored_batches &&
+        !backup::needs_format_3(request.backup_id, catalog)) {
+        const Result<RecordBytes> record = log->read_bytes(fiber, through, through, 1);
+        if (!record.ok()) return unreadable(request, record.error());
+        if (record->last != through) through = Sequence(record->first.value - 1);
+        log = MORTAR_TRY(find_range(request));
+    }
+    LogStart start{log->trimmed(), windows_through(log->windows(), through)};
+    if (start.trimmed.last != through) {
+        const Result<LeaderEpoch> written_in = log->epoch_at(fiber, through);
         if (!written_in.ok()) return unreadable(request, written_in.error());
-        start.trimmed = {request.through, *written_in};
+        start.trimmed = {through, *written_in};
     }
     return encode_log_start(fiber, start);
 }
@@ -218,14 +228,44 @@ Result<ByteVector> BackupSource::read_records(Fiber& fiber, const wire::BackupRe
     if (!records.ok()) return unreadable(request, records.error());
     ByteVector piece = first_piece_of(*records);
     MORTAR_ASSERT(!piece.empty());  // or the client would ask for ever
-    if (request.log.topic_id == metadata_.catalog().kafka_offsets_topic() &&
-        backup::needs_format_3(request.backup_id, metadata_.catalog()))
-        piece = MORTAR_TRY(backup::wrap_newer_group_records(piece));
+    if (backup::needs_format_3(request.backup_id, metadata_.catalog())) {
+        if (request.log.topic_id == metadata_.catalog().kafka_offsets_topic()) {
+            piece = MORTAR_TRY(backup::wrap_newer_group_records(piece));
+        } else if (!backup::are_plain_records(piece)) {
+            piece = MORTAR_TRY(read_expanded(fiber, request));
+        }
+    }
     if (piece.size() > wire::MAX_OK_RESULT_LEN)
         return make_error(ErrorCode::QUOTA_EXCEEDED, "a record does not fit in a frame");
     const MonoTime now = env_.clock.now();
     const MonoTime until = pace_.on_delivered(now, piece.size() * BACKUP_COST_FACTOR, 0);
     if (until > now) MORTAR_TRY(env_.scheduler.sleep_until(fiber, until));
+    return piece;
+}
+
+Result<ByteVector> BackupSource::read_expanded(Fiber& fiber, const wire::BackupRequest& request) {
+    constexpr std::uint64_t STEP_BYTES = 128U << 10;
+    ByteVector piece;
+    for (Sequence next(request.from); next <= request.through;) {
+        const Result<Messages> read =
+            messages_.read(fiber, request.log, next, request.through, STEP_BYTES);
+        const auto refuse = [&](std::string_view what) {
+            return backup::beyond_format_3(metadata_.catalog(), request.log, next, what);
+        };
+        if (read.is(OVERSIZED_MESSAGE)) return refuse("the large Kafka record");
+        if (read.is(ErrorCode::INTERNAL)) return read.error();
+        if (!read.ok()) return unreadable(request, read.error());
+        if (read->is_gap()) return refuse("the gap");
+        for (const Record& message : read->records) {
+            if (message.extensions.size() > RECORD_EXTENSIONS_BYTES_MAX)
+                return refuse("the large headers");
+            if (!piece.empty() && piece.size() + record_bytes(message) > BACKUP_PIECE_BYTES)
+                return piece;
+            encode_record(piece, message);
+            next = next.next();
+        }
+        env_.scheduler.yield_if_due(fiber);
+    }
     return piece;
 }
 

@@ -5,6 +5,7 @@
 //           is: a new one keeps everything until the next request. Storage format 1 has no retention and stores nothing.
 // Errors:   OUT_OF_RANGE: the manifest or the records are gone. UNKNOWN_TOPIC: the topic was deleted. QUORUM_LOST: retry.
 //           DIVERGENT_COMMITTED for a corrupt log without peers; those of MetadataLog::propose.
+//           UPGRADE_REQUIRED: the client's format cannot hold a gap or a message.
 // Suspends: serve, end_idle.
 #pragma once
 
@@ -15,6 +16,7 @@
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 #include "core/produce/backlog_pace.h"
+#include "core/read/message_reader.h"
 #include "core/wire/admin_ops.h"
 
 namespace mortar {
@@ -30,11 +32,12 @@ class BackupSource {
         std::function<Result<void>()> check_lease;
     };
     // pace: slows a backup down while publishers are busy.
-    BackupSource(Env& env, MetadataLog& metadata, PartitionTable& partitions, BacklogPace& pace,
-                 Options options)
+    BackupSource(Env& env, MetadataLog& metadata, PartitionTable& partitions,
+                 MessageReader& messages, BacklogPace& pace, Options options)
         : env_(env),
           metadata_(metadata),
           partitions_(partitions),
+          messages_(messages),
           pace_(pace),
           options_(std::move(options)) {}
 
@@ -61,6 +64,7 @@ class BackupSource {
     Result<Partition*> find_range(const wire::BackupRequest& request) const;
     Result<ByteVector> read_start(Fiber& fiber, const wire::BackupRequest& request);
     Result<ByteVector> read_records(Fiber& fiber, const wire::BackupRequest& request);
+    Result<ByteVector> read_expanded(Fiber& fiber, const wire::BackupRequest& request);
     Error unreadable(const wire::BackupRequest& request, const Error& cause) const;
     void note_progress(const wire::BackupRequest& request);
     Result<void> propose_unless_done(Fiber& fiber, const MutationBody& mutation);
@@ -68,6 +72,7 @@ class BackupSource {
     Env& env_;
     MetadataLog& metadata_;
     PartitionTable& partitions_;
+    MessageReader& messages_;
     BacklogPace& pace_;
     Options options_;
     std::map<std::uint64_t, Progress> backups_;

@@ -14,6 +14,7 @@ constexpr std::uint64_t RESTORE_UNFLUSHED_BYTES_MAX = std::uint64_t{16} << 20;
 
 Result<void> LogRestorer::add_start(Fiber& fiber, ByteSpan payload) {
     LogStart start = MORTAR_TRY(decode_log_start(payload, log_name(key_)));
+    if (start.trimmed.last == Sequence(0)) return {};  // only a part of the first batch is purged
     windows_ = MORTAR_TRY(ProducerWindows::decode(start.state, log_name(key_))).windows;
     start.state = windows_.encode(start.trimmed.last, encoding_);
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, partition_folder(key_)));

@@ -1,5 +1,7 @@
 #include "core/backup/older_client.h"
 
+#include <fmt/format.h>
+
 #include "core/log/record.h"
 #include "core/meta/kafka_group_record.h"
 #include "core/partition/extensions.h"
@@ -34,6 +36,27 @@ Result<ByteVector> encode_for_format_3(BackupManifest manifest) {
         catalog.apply({catalog.last_mutation().next(), manifest.leader_epoch, 0, host});
     }
     return manifest.encode(whole);
+}
+
+bool are_plain_records(ByteSpan records) {
+    while (!records.empty()) {
+        const Result<Record> record = parse_record(records);
+        if (!record.ok() || has_span(record->kind)) return false;
+        records = records.subspan(record_bytes(*record));
+    }
+    return true;
+}
+
+Error beyond_format_3(const Catalog& catalog, PartitionKey key, Sequence sequence,
+                      std::string_view what) {
+    const Topic* topic = catalog.find_topic(key.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    return make_error(
+        ErrorCode::UPGRADE_REQUIRED,
+        fmt::format(
+            "this client's archives cannot hold {} at sequence {} of topic {}, partition {}: "
+            "take the backup with the mortarmq command of the broker's release",
+            what, sequence.value, topic->name, key.partition.value));
 }
 
 // Sequences are dense, so each such record becomes one that deletes no offsets.

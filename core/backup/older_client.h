@@ -1,5 +1,6 @@
 // A client decodes the catalog of its backup, and release 0.3.0 knows only storage format 3. It gets an archive in that format,
 // with all that is newer in places that it copies without interpreting them. This release restores those too.
+// Batches are expanded to plain records.
 #pragma once
 
 #include "core/meta/backup_manifest.h"
@@ -11,6 +12,10 @@ std::uint64_t new_backup_id(std::uint64_t random);
 bool needs_format_3(std::uint64_t backup_id, const Catalog& catalog);
 
 Result<ByteVector> encode_for_format_3(BackupManifest manifest);
+bool are_plain_records(ByteSpan records);
+// UPGRADE_REQUIRED.
+Error beyond_format_3(const Catalog& catalog, PartitionKey key, Sequence sequence,
+                      std::string_view what);
 // For records of $kafka.offsets. The second undoes the first, but an update of members that exceeds
 // RECORD_EXTENSIONS_BYTES_MAX leaves its group without members.
 Result<ByteVector> wrap_newer_group_records(ByteSpan records);

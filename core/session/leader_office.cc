@@ -67,7 +67,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
 }
 
 void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
-    messages_ = std::make_unique<MessageReader>(env_, partitions_);
+    messages_ = std::make_unique<MessageReader>(env_, partitions_, options_.message_cache_bytes);
     DeliveryOptions delivery = options_.delivery;
     delivery.leader_epoch = leader_epoch;
     delivery.wait_carried_out = [this](Fiber& own, MutationId mutation_id) {
@@ -91,7 +91,7 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     delivery.backlog_pace = &publisher_->backlog_pace();
     delivery.on_loaded = [this](Group& fibers) { retention_->start(fibers); };
     backups_ = std::make_unique<BackupSource>(
-        env_, metadata_, partitions_, publisher_->backlog_pace(),
+        env_, metadata_, partitions_, *messages_, publisher_->backlog_pace(),
         BackupSource::Options{leader_epoch, delivery.has_peers, delivery.check_lease});
     delivery_ = std::make_unique<DeliveryService>(env_, metadata_, partitions_, *messages_,
                                                   publisher_->admission(), std::move(term),

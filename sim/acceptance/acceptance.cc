@@ -10,31 +10,19 @@
 namespace mortar::sim {
 namespace {
 
-constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,
-                                         accept_size_limit,
-                                         accept_group_holds,
-                                         accept_reader_holds,
-                                         accept_permissions,
-                                         accept_revocation,
-                                         accept_backup_holds,
-                                         accept_restore,
-                                         accept_deposed_leader,
-                                         accept_repaired_follower,
-                                         accept_unreadable_files,
-                                         accept_election_rules,
-                                         accept_failed_operations,
-                                         accept_second_faults,
-                                         accept_deduplication,
-                                         accept_full_disks,
-                                         accept_lasting_faults,
-                                         accept_overload,
-                                         accept_lost_partition,
-                                         accept_kafka_groups,
-                                         accept_corrupt_offsets,
-                                         accept_running_clients,
-                                         accept_directory_parts,
-                                         accept_bad_blocks,
-                                         accept_batches};
+constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,         accept_size_limit,
+                                         accept_group_holds,       accept_reader_holds,
+                                         accept_permissions,       accept_revocation,
+                                         accept_backup_holds,      accept_restore,
+                                         accept_deposed_leader,    accept_repaired_follower,
+                                         accept_unreadable_files,  accept_election_rules,
+                                         accept_failed_operations, accept_second_faults,
+                                         accept_deduplication,     accept_full_disks,
+                                         accept_lasting_faults,    accept_overload,
+                                         accept_lost_partition,    accept_kafka_groups,
+                                         accept_corrupt_offsets,   accept_running_clients,
+                                         accept_directory_parts,   accept_bad_blocks,
+                                         accept_batches,           accept_gaps};
 
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
@@ -64,7 +52,7 @@ Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
         pins["kafka_join_delay_ms"] = 0;
     }
     if (test == accept_corrupt_offsets) pins["nodes"] = 1;
-    if (test == accept_batches) pins["format"] = FORMAT_STARTS_AT_4;
+    if (test == accept_batches || test == accept_gaps) pins["format"] = FORMAT_STARTS_AT_4;
     return {0, pins};
 }
 

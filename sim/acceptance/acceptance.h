@@ -40,6 +40,7 @@ Result<void> accept_corrupt_offsets(Site& site);
 Result<void> accept_running_clients(Site& site);
 Result<void> accept_directory_parts(Site& site);
 Result<void> accept_bad_blocks(Site& site);
+Result<void> accept_gaps(Site& site);
 Result<void> accept_batches(Site& site);
 
 // Part of accept_election_rules.

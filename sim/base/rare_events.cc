@@ -35,6 +35,8 @@ const std::vector<RareEvent>& rare_events() {
          "the save of an earlier promise is stalled"},
         {NONE, "acceptance: the old leader decides a split vote",
          "the winner fetches its uncommitted record"},
+        {THREE, "gaps: a delivered message has vanished", "it is skipped instead of redelivered"},
+        {THREE, "gaps: a message has vanished before its dead letter", "it is skipped"},
         {NONE, "acceptance: a handover comes while a backup is idle",
          "the preferred node lost the election after a restart"},
         {NONE, "log: a batch continues after a full write chunk",

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from browser_test import MARKUP, PUB, BrowserCase
 from console_case import ROOT_TOKEN
+from gap_data import LAYOUTS, Kafka, placed, restore_with_gaps
 from local_broker import free_ports
 
 READ = 19
@@ -113,6 +114,19 @@ class Search(SearchCase):
         self.client.purge_topic("t")
         self.reconnect()
         self.assertIn("complete. Retention has removed some meanwhile", self.status())
+
+    def test_pages_and_searches_pass_stored_gaps(self):
+        self.start(1)
+        restore_with_gaps(self.cluster)
+        self.sign_in()
+        for topic, layout in LAYOUTS.items():
+            expected = [f"0, offset {first + delta - 1}" if isinstance(part, Kafka) else f"0:{first + delta}"
+                        for first, part in placed(layout) for delta in part.deltas]
+            for start, ordered in ("oldest", expected), ("newest", expected[::-1]):
+                with self.subTest(topic=topic, start=start):
+                    self.assertEqual(self.search(topic, text="m", **{"from": start}), ordered)
+                    self.go(topic=topic, **{"from": start})
+                    self.assertEqual(self.column("Position"), ordered)
 
     def test_gaps_and_1024_partitions_against_a_model(self):
         self.start(1)

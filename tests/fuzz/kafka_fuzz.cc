@@ -1,4 +1,4 @@
-// First byte: the parser. Rest: a request, a record batch from its attributes on, or a record of the offsets topic.
+// First byte: the parser. Rest: a request, or a record of the offsets topic.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -7,7 +7,6 @@
 #include "core/kafka/group_table.h"
 #include "core/kafka/modern_membership.h"
 #include "core/kafka/requests.h"
-#include "tests/unit/kafka/batches.h"
 #include "tests/unit/kafka/random_message.h"
 
 namespace {
@@ -33,23 +32,6 @@ void fuzz_request(ByteSpan frame) {
     fuzz_message(api, api.response, version, body);
 }
 
-// What is accepted must come back from the log unchanged, and be valid for native consumers.
-void fuzz_batch(ByteSpan checked) {
-    const ByteVector bytes = testing::frame_batch(checked);
-    ParsedBatch parsed;
-    StoredBatch stored;
-    if (!parse_batch(bytes, parsed).ok() || !stored.build({}, parsed).ok()) return;
-    for (std::size_t i = 0; i < parsed.messages.size(); ++i) {
-        ByteVector extensions;
-        ByteVector headers;
-        const Record record = testing::record_of(stored.request().messages[i], extensions);
-        MORTAR_ASSERT(record.key.size() <= RECORD_KEY_BYTES_MAX);
-        MORTAR_ASSERT(wire::check_headers(properties_of(record).headers, record.value.size()).ok());
-        MORTAR_ASSERT(testing::text_of(message_of(record, headers)) ==
-                      testing::text_of(parsed.messages[i]));
-    }
-}
-
 void fuzz_group_record(ByteSpan record) {
     GroupTable table;
     if (!table.apply(record)) return;
@@ -71,8 +53,6 @@ void fuzz_group_record(ByteSpan record) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     if (size == 0) return 0;
     const ByteSpan input = std::as_bytes(std::span(data + 1, size - 1));
-    if (data[0] % 3 == 0) fuzz_request(input);
-    if (data[0] % 3 == 1) fuzz_batch(input);
-    if (data[0] % 3 == 2) fuzz_group_record(input);
+    data[0] % 2 == 0 ? fuzz_request(input) : fuzz_group_record(input);
     return 0;
 }

@@ -64,13 +64,12 @@ class Records(ConfluentCase):
             [found] = consumer.offsets_for_times([kafka.TopicPartition("t", 0, target)], PATIENCE_S)
             self.assertEqual((found.error, found.offset), (None, expected), f"at {target - base} ms")
 
-    def test_keys_have_up_to_65535_bytes(self):
-        keys = [b"k" * size for size in (255, 256, 65_535, 1)]
+    def test_long_keys_are_kept(self):
+        keys = [b"k" * size for size in (255, 256, 65_535, 65_536, 1)]
         self.produce("t", [{"key": key, "value": b"%d" % len(key)} for key in keys])
         self.assertEqual([message.key() for message in self.read("t", len(keys))], keys)
-        self.assertEqual(self.try_produce("t", [{"key": b"k" * 65_536, "value": b"v"}]), [kafka.KafkaError.MSG_SIZE_TOO_LARGE])
         for options in ([], ["--group", "native", "--count", len(keys)]):
-            self.assertEqual(self.cluster.cli("consume", "t", *options), "255\n256\n65535\n1\n")
+            self.assertEqual(self.cluster.cli("consume", "t", *options), "255\n256\n65535\n65536\n1\n")
 
     def test_a_record_larger_than_the_fetch_limits_is_returned(self):
         values = [b"a", bytes(range(256)) * 3500, b"b"]

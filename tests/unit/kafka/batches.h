@@ -4,7 +4,9 @@
 #include <string>
 
 #include "core/base/hash.h"
+#include "core/batch/kafka_cursor.h"
 #include "core/batch/kafka_message.h"
+#include "core/produce/publish_request.h"
 
 namespace mortar::testing {
 
@@ -53,6 +55,14 @@ inline std::string text_of(const kafka::Message& message) {
     for (const kafka::Header& header : kafka::decode_headers(message.headers))
         all += " " + std::string(header.name) + "=" + text(header.value);
     return all;
+}
+
+inline std::vector<std::string> texts_of(const kafka::BatchView& batch) {
+    std::vector<std::string> texts;
+    Yielder never;
+    for (kafka::BatchCursor cursor(batch); cursor.next(never).value();)
+        texts.push_back(text_of(cursor.read(never).value()));
+    return texts;
 }
 
 }  // namespace mortar::testing

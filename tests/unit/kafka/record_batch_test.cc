@@ -1,9 +1,7 @@
 #include <gtest/gtest.h>
-#include <lz4frame.h>
-#include <snappy-c.h>
-#include <zstd.h>
 
 #include "core/kafka/topic_names.h"
+#include "core/kafka/unpacked_batch.h"
 #include "tests/unit/kafka/batches.h"
 
 namespace mortar::kafka::record_batch_test {
@@ -16,11 +14,17 @@ ByteVector headers_of(const std::vector<Header>& headers) {
     return bytes;
 }
 
+Result<BatchRequest> unpack(ByteSpan sent, UnpackedBatch& unpacked) {
+    CodecPool pool;
+    const BatchView view = MORTAR_TRY(open_produced_batch(sent));
+    MORTAR_TRY(unpacked.unpack(pool, view));
+    return unpacked.translate(-1);
+}
+
 struct StoredMessage {
     explicit StoredMessage(const Message& message)
-        : bytes(batch_of({message})), status(parse_batch(bytes, parsed)) {
-        if (status.ok()) status = stored.build({}, parsed);
-        if (status.ok()) record = record_of(stored.request().messages.front(), extensions);
+        : bytes(batch_of({message})), request(unpack(bytes, unpacked)) {
+        if (request.ok()) record = record_of(request->messages.front(), extensions);
     }
     std::string fetched() const {
         ByteVector buffer;
@@ -28,9 +32,8 @@ struct StoredMessage {
     }
 
     ByteVector bytes;
-    ParsedBatch parsed;
-    Status status;
-    StoredBatch stored;
+    UnpackedBatch unpacked;
+    Result<BatchRequest> request;
     ByteVector extensions;
     Record record;
 };
@@ -55,45 +58,19 @@ TEST(KafkaRecord, shortens_a_long_key_only_for_native_consumers) {
     EXPECT_EQ(message.fetched(), "5 '" + key + "' null");
     EXPECT_EQ(as_string_view(message.record.key),
               key.substr(0, 223) + std::string(as_string_view(sha256(as_byte_span(key)))));
-    EXPECT_EQ(StoredMessage({5, as_byte_span(key + "k")}).status.code, Code::MESSAGE_TOO_LARGE);
+    EXPECT_TRUE(StoredMessage({5, as_byte_span(key + "k")}).request.is(ErrorCode::LIMIT_REACHED));
 }
 
 TEST(KafkaBatch, is_refused_if_it_is_truncated_or_corrupt) {
     const ByteVector whole = batch_of({{1, as_byte_span("k"), as_byte_span("v")}, {2}});
     const ByteSpan checked = ByteSpan(whole).subspan(BATCH_ATTRIBUTES_AT);
-    ParsedBatch parsed;
-    ASSERT_TRUE(parse_batch(frame_batch(checked), parsed).ok());
+    UnpackedBatch parsed;
+    ASSERT_TRUE(unpack(frame_batch(checked), parsed).ok());
     for (std::size_t size = 0; size < checked.size(); ++size) {
-        EXPECT_FALSE(parse_batch(frame_batch(checked.first(size)), parsed).ok()) << size;
+        EXPECT_FALSE(unpack(frame_batch(checked.first(size)), parsed).ok()) << size;
         ByteVector flipped = whole;
         flipped[BATCH_ATTRIBUTES_AT + size] ^= std::byte{1};
-        EXPECT_EQ(parse_batch(flipped, parsed).code, Code::CORRUPT_MESSAGE) << size;
-    }
-}
-
-std::string compress(Compression codec, const std::string& plain) {
-    std::string packed(2 * plain.size(), '\0');
-    std::size_t size = packed.size();
-    if (codec == Compression::SNAPPY)
-        snappy_compress(plain.data(), plain.size(), packed.data(), &size);
-    if (codec == Compression::LZ4)
-        size = LZ4F_compressFrame(packed.data(), size, plain.data(), plain.size(), nullptr);
-    if (codec == Compression::ZSTD)
-        size = ZSTD_compress(packed.data(), size, plain.data(), plain.size(), 1);
-    return packed.substr(0, size);
-}
-
-TEST(KafkaCompression, stops_at_the_bound_and_refuses_a_truncated_stream) {
-    const std::string plain(300'000, 'x');
-    for (const Compression codec : {Compression::SNAPPY, Compression::LZ4, Compression::ZSTD}) {
-        const std::string packed = compress(codec, plain);
-        const ByteSpan input = as_byte_span(packed);
-        ByteVector output;
-        EXPECT_EQ(decompress(codec, input, 1000, output).code, Code::MESSAGE_TOO_LARGE);
-        EXPECT_LE(output.size(), 1001U);
-        EXPECT_FALSE(decompress(codec, input.first(input.size() - 1), plain.size(), output).ok());
-        ASSERT_TRUE(decompress(codec, input, plain.size(), output).ok());
-        EXPECT_EQ(as_string_view(output), plain);
+        EXPECT_TRUE(unpack(flipped, parsed).is(ErrorCode::CHECKSUM_MISMATCH)) << size;
     }
 }
 

@@ -6,6 +6,7 @@
 #include "core/meta/catalog.h"
 #include "core/service/setting_changes.h"
 #include "core/service/setting_definitions.h"
+#include "tests/unit/kafka/batches.h"
 
 namespace mortar::kafka::topic_settings_test {
 
@@ -65,9 +66,11 @@ TEST(RulesOfRecords, include_their_limits) {
                                           {SETTING_TIMESTAMP_DIFFERENCE, "10"},
                                           {SETTING_TIMESTAMP_AFTER, "1"}});
     const auto code = [&rules](std::size_t bytes, std::int64_t unix_ms) {
-        ParsedBatch batch;
-        batch.messages = {Message{1000}, Message{unix_ms}};
-        return rules.check(batch, bytes, 1000).code;
+        const ByteVector sent = testing::batch_of({Message{1000}, Message{unix_ms}});
+        const BatchView batch = open_produced_batch(sent).value();
+        Yielder never;
+        CodecPool pool;
+        return rules.check(batch, validate_messages(never, pool, batch).value(), bytes, 1000).code;
     };
     EXPECT_EQ(code(101, 1000), Code::MESSAGE_TOO_LARGE);
     for (const std::int64_t unix_ms : {990, 1001, -1})

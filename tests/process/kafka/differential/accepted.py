@@ -28,8 +28,6 @@ ACCEPTED = {
         *error(OK, "INVALID_CONFIG", "topic_creation", "cleanup.policy=compact*"),
         *error(OK, "INVALID_CONFIG", "config_changes", "*, compaction")],
     "Sizes": [
-        *error(OK, "MESSAGE_TOO_LARGE", "produce_contents", "header of 70000 bytes", "key of 65536 bytes"),
-        *response(OK, ABSENT, "produce_contents", "header of 70000 bytes, read", "key of 65536 bytes, read"),
         *error("MESSAGE_TOO_LARGE", OK, "produce_invalid", "* of 1100000 bytes"),
         *field("*/max.message.bytes/value", "1048588", "16515072", "*", "*"),
         *error("POLICY_VIOLATION", "INVALID_PARTITIONS", "topic_creation", "a million partitions*")],
@@ -92,8 +90,7 @@ ACCEPTED = {
         *response(SILENT, "INVALID_RECORD", "produce_invalid", "null"),
         *error("CORRUPT_MESSAGE", "INVALID_RECORD", "produce_invalid", "length 0", "negative length", "magic 3"),
         *error(UNEXPLAINED, "INVALID_RECORD", "produce_invalid", "endless varint", "codec 5", "gzip cut short", "garbage as *"),
-        *error(UNEXPLAINED, "CORRUPT_MESSAGE", "produce_invalid", "length within the header"),
-        *error("INVALID_RECORD", "MESSAGE_TOO_LARGE", "produce_invalid", "count of 2 billion")],
+        *error(UNEXPLAINED, "CORRUPT_MESSAGE", "produce_invalid", "length within the header")],
     "Other invalid requests": [
         *field("brokers/1", ABSENT, PRESENT, "topic_ids", "no name in version 11"),
         *field("cluster", None, "an id", "topic_ids", "no name in version 11"),

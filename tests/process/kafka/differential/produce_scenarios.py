@@ -105,6 +105,8 @@ def produce_invalid(s):
         "gzip cut short": batch(2, codec="gzip", payload=gzip.compress(record(0) + record(1), mtime=0)[:-12]),
         "value of 1100000 bytes": batch([{"value": bytes(1_100_000)}]),
         "batch of 1100000 bytes": batch([{"value": bytes(110_000)}] * 10),
+        "value of 20000000 bytes, gzip": batch([{"value": bytes(20_000_000)}], codec="gzip"),
+        "200000 records, gzip": batch([{}] * 200_000, codec="gzip"),
         "value of 2000000 bytes, gzip": batch([{"value": bytes(2_000_000)}], codec="gzip"),
     } | {f"garbage as {codec}": batch(1, codec=codec, payload=b"\x7f" * 40) for codec in ("gzip", "snappy", "lz4", "zstd")}
     topic = produce_each(s, cases)

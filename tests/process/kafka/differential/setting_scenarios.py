@@ -46,6 +46,10 @@ def setting_effects(s):
     topic = s.topic("size", configs={"max.message.bytes": str(len(sized(500))), "max.decompressed.message.bytes": "2000"})
     for size, codec in ((500, "none"), (501, "none"), (1993, "gzip"), (1994, "gzip")):
         outcome(f"{size} bytes, {codec}", topic, sized(size, codec))
+    for stored, sent in (("uncompressed", "gzip"), ("gzip", "none"), ("zstd", "gzip")):
+        topic = s.topic(stored, configs={"max.message.bytes": str(len(sized(500))), "compression.type": stored})
+        for size in (500, 501):
+            outcome(f"{size} bytes, {sent} to {stored}", topic, sized(size, sent))
     bounds = {"message.timestamp.before.max.ms": "600000", "message.timestamp.after.max.ms": "1800000", "min.insync.replicas": "2"}
     for kind in ("CreateTime", "LogAppendTime"):
         topic = s.topic(kind, configs=bounds | {"message.timestamp.type": kind})

@@ -53,6 +53,21 @@ Result<std::vector<std::uint64_t>> stored_topics(Fiber& fiber, Disk& disk) {
     return ids;
 }
 
+// A later restore of an archive must start above the epochs that the cluster of an earlier one reached, and only the clock tells
+// the two apart. Nodes may differ in this, because promising more is always safe. It grows with the square root of the archive's
+// age: by one epoch every 5 s after a day, and every 90 s after a year, up to an eighth of all that are left.
+LeaderEpoch first_promised_epoch(const BackupManifest& manifest, std::uint64_t now_unix_ms) {
+    constexpr std::uint64_t ROOT_LIMIT = 1U << 19;
+    if (!manifest.catalog.features().kafka_leader_epochs) return manifest.leader_epoch;
+    const std::uint64_t age_ms = now_unix_ms - std::min(now_unix_ms, manifest.taken_unix_ms);
+    std::uint64_t root = 0;
+    for (std::uint64_t bit = ROOT_LIMIT / 2; bit > 0; bit /= 2) {
+        if ((root + bit) * (root + bit) <= age_ms) root += bit;
+    }
+    const std::uint64_t left = LEADER_EPOCH_MAX - manifest.leader_epoch.value;
+    return manifest.leader_epoch.plus(left / 8 * root / ROOT_LIMIT);
+}
+
 class Restore {
   public:
     Restore(Env& env, const Config& config) : env_(env), disk_(env.disk), config_(config) {}
@@ -142,7 +157,7 @@ class Restore {
         MORTAR_TRY(save_promise(fiber, disk_,
                                 {config_.node_id,
                                  identity.cluster_id,
-                                 manifest.leader_epoch,
+                                 first_promised_epoch(manifest, env_.clock.wall_unix_ms()),
                                  config_.node_id,
                                  manifest.leader_epoch,
                                  static_cast<std::uint16_t>(config_.peers.size()),

@@ -195,6 +195,24 @@ TEST_F(Backups, a_topic_that_is_deleted_meanwhile_is_left_out) {
     });
 }
 
+TEST_F(Backups, a_second_restore_starts_above_the_epochs_of_the_first) {
+    make_small_archive();
+    LeaderEpoch reached;
+    for (int round = 0; round < 2; ++round) {
+        replace_cluster();
+        const auto leader_epoch = [&](const char* new_topic) {
+            EXPECT_TRUE(client::create_topic(*fiber, env, link(), new_topic, 1, NEVER).ok());
+            pause(seconds(1));
+            return brokers.at(nodes[0]->alive() ? 0 : 1)->catalog().last_leader_epoch();
+        };
+        run(1, [&] {
+            EXPECT_GT(leader_epoch("u"), reached);
+            fail_over();
+            reached = leader_epoch("v");
+        });
+    }
+}
+
 TEST_F(Backups, any_changed_or_missing_byte_is_noticed) {
     make_small_archive();
     run(1, [&] {

@@ -168,14 +168,15 @@ class Clients(KafkaCase):
         self.cluster.kill()
         self.cluster.start()
         self.await_values(self.produce("lost", 100))
-        self.signal_consumers(signal.SIGSTOP)
-        self.cluster.kill()
-        shutil.rmtree(node.data)
-        self.cluster.cli("restore", archive, "--config", node.config)
-        self.cluster.start()
-        values = self.produce("new", 150)
-        self.signal_consumers(signal.SIGCONT)
-        self.await_values(values)
+        for name, count in (("new", 150), ("newer", 200)):
+            self.signal_consumers(signal.SIGSTOP)
+            self.cluster.kill()
+            shutil.rmtree(node.data)
+            self.cluster.cli("restore", archive, "--config", node.config)
+            self.cluster.start()
+            values = self.produce(name, count)
+            self.signal_consumers(signal.SIGCONT)
+            self.await_values(values)
 
     def test_java_continues_at_an_offset_with_the_epoch_of_another_cluster(self):
         self.start(kafka_initial_rebalance_delay_ms=0).create_topic("t")

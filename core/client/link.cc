@@ -137,7 +137,7 @@ Link::Pending Link::take_oldest() {
     Pending pending = std::move(pending_.front());
     pending_.pop_front();
     pending_bytes_ -= pending.bytes;
-    progress_.on_answered(pending.bytes, env_.clock.now());
+    progress_.on_answered(pending.bytes, env_.clock.recent());
     // The watch sleeps for as long as this request was allowed, and the next one may be allowed less.
     if (pending.bytes > LARGE_FRAME_BYTES) watch_changed_.notify_one();
     return pending;

@@ -17,6 +17,8 @@ namespace mortar::client {
 namespace {
 
 constexpr Duration OFFLINE_AVOIDED_FOR = seconds(60);
+// Copying such a value into its frame costs less than another part in a gather write.
+constexpr std::size_t COPIED_VALUE_BYTES_MAX = 512;
 
 // Refusals that every message to this partition meets.
 bool is_about_partition(ErrorCode code) {
@@ -123,10 +125,10 @@ Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing
     entry.key = std::move(message.key);
     entry.value = std::make_shared<const std::string>(std::move(message.value));
     entry.callback = std::move(callback);
-    if (env_.clock.now() >= message.deadline)
-        return never_sent(make_error(ErrorCode::TIMED_OUT, why_late(nullptr)));
     entry.deadline =
         std::min(message.deadline, deadline_after(env_.clock, options_.delivery_timeout));
+    if (env_.clock.recent() >= message.deadline)
+        return never_sent(make_error(ErrorCode::TIMED_OUT, why_late(nullptr)));
     Result<void> accepted = accept(fiber, topic, std::move(entry));
     if (!accepted.ok()) return never_sent(std::move(accepted).error());
     return {};
@@ -179,6 +181,7 @@ Result<Producer::Topic*> Producer::resolve(Fiber& fiber, std::string_view name, 
 
 Producer::Topic* Producer::add_topic(std::string_view name, const TopicInfo& info) {
     auto topic = std::make_unique<Topic>();
+    topic->producer = this;
     topic->name = name;
     topic->info = info;
     topic->session = link_.session();
@@ -246,7 +249,8 @@ void Producer::enqueue(Partition& partition, Entry entry) {
 
 // Sends what may go: in order, while the window has room.
 void Producer::pump(Partition& partition) {
-    if (!link_.is_up() || partition.draining || env_.clock.now() < partition.retry_at) return;
+    if (!link_.is_up() || partition.draining) return;
+    if (env_.clock.recent() < partition.retry_at && env_.clock.now() < partition.retry_at) return;
     if (!partition.entries.empty() && partition.topic->session != link_.session())
         return confirm(*partition.topic);
     while (partition.next_index < partition.entries.size()) {
@@ -310,8 +314,9 @@ void Producer::send_entry(Partition& partition, Entry& entry) {
     pub.value = as_byte_span(*entry.value);
     entry.state = State::SENT;
     ++partition.unanswered;
-    Link::Answer answer = [this, &partition, number = entry.number](Result<ByteSpan> result) {
-        on_answer(partition, number, std::move(result));
+    // Two words fit into the function without an allocation.
+    Link::Answer answer = [&partition, number = entry.number](Result<ByteSpan> result) {
+        partition.topic->producer->on_answer(partition, number, std::move(result));
     };
     const bool is_version_1 = link_.wire_version() == wire::WIRE_VERSION;
     if (is_version_1 && !entry.headers.empty()) {
@@ -330,6 +335,8 @@ void Producer::send_entry(Partition& partition, Entry& entry) {
         pub.properties = {entry.timestamp_unix_ms, entry.headers};
         if (!entry.kafka_fields.empty()) pub.flags |= wire::PUB_FLAG_KAFKA;
         pub.kafka_fields = entry.kafka_fields;
+        link_.send(wire::Op::PUB, encoded(pub), std::move(answer));
+    } else if (pub.value.size() <= COPIED_VALUE_BYTES_MAX) {
         link_.send(wire::Op::PUB, encoded(pub), std::move(answer));
     } else {
         ByteVector head;
@@ -447,7 +454,7 @@ void Producer::settle(Entry& entry, Result<Published> result) {
     --buffered_count_;
     buffered_bytes_ -= entry.bytes();
     if (options_.on_released) options_.on_released(entry.bytes());
-    entry.value = std::make_shared<const std::string>();
+    entry.value = nullptr;
     entry.key.clear();
     entry.headers = ByteVector();
     entry.kafka_fields = ByteVector();

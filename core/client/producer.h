@@ -126,7 +126,7 @@ class Producer : private LinkHandler {
         State state = State::QUEUED;
         std::uint16_t flags = 0;  // of the PUB
         std::string key;
-        std::shared_ptr<const std::string> value;
+        std::shared_ptr<const std::string> value;  // null once it is DONE
         ByteVector headers;
         ByteVector kafka_fields;
         std::uint64_t timestamp_unix_ms = 0;
@@ -165,6 +165,7 @@ class Producer : private LinkHandler {
         std::string loss;              // why a connection ended, likewise
     };
     struct Topic {
+        Producer* producer = nullptr;
         std::string name;
         TopicInfo info;
         std::uint16_t next_partition = 0;

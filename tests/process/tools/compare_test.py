@@ -15,7 +15,7 @@ import unittest
 ROOT, BIN = (pathlib.Path(sys.argv.pop(1)).resolve() for _ in range(2))
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "tools/dev"))
-from comparison import install, tables
+from comparison import install, tables, targets
 from comparison.shapes import SHAPES, Case
 
 NATS_SERVER = shutil.which("nats-server", path=f"{os.environ['PATH']}:/usr/sbin:{install.CACHE}/nats-server-{install.NATS_VERSION}")
@@ -29,6 +29,17 @@ class Tables(unittest.TestCase):
         text = tables.table(case, {peer: [tables.Run(peer, case, {"per_second": rate} if rate else {}) for rate in each]
                                    for peer, each in rates.items()})
         self.assertIn("| a | 3,000 (1,000 to 9,000) |\n| b | 2,000 x1.50 |\n\n- b: 1 of 2 runs failed.", text)
+
+    def test_targets_are_met_missed_or_left_out(self):
+        case = Case(SHAPES["events-lz4"], 16)
+        text = targets.table([case], [tables.Run("listener", case, {"per_second": 140, "stored_bytes": 50, "java.per_second": 97}),
+                                      tables.Run("kafka", case, {"per_second": 100, "stored_bytes": 50, "java.per_second": 100})])
+        self.assertIn("| Rate / Kafka | 1.40 | at least 1.5 | **missed** |", text)
+        self.assertIn("| Stored bytes / Kafka | 1.00 | at most 1.1 | met |", text)
+        self.assertIn("| java consumer / Kafka | 0.97 | at least 1 | **missed** |", text)
+        self.assertNotIn("release", text)
+        self.assertNotIn("warming up", text)
+        self.assertIn("warming up in events-lz4:16", targets.table([case], [tables.Run("kafka", case, {"java.compiler_percent": 20})]))
 
 
 class Compare(unittest.TestCase):
@@ -81,6 +92,16 @@ class Compare(unittest.TestCase):
     @unittest.skipUnless(KAFKA_LIBS.is_dir() and shutil.which("java"), "needs the Kafka that tools/compare installs")
     def test_measures_kafka(self):
         self.check_peer("kafka-sync")
+
+    def test_measures_librdkafka_and_resumes(self):
+        arguments = ("--peers", "listener", "--readers", "librdkafka", "--read-seconds", "0.01", "--resume", "--shapes")
+        self.compare(*arguments, "events-tls:2")
+        done = self.compare(*arguments, "events-tls:2,events-live:2")
+        tls, live = self.runs()
+        self.assertEqual((tls["messages"], live["messages"]), (60_000, 60_000))
+        self.assertEqual(tls["librdkafka.messages"] % 75_001, 0)
+        self.assertGreater(min(tls["stored_bytes"], tls["librdkafka.fetched_bytes"]), 20)
+        self.assertEqual(done.stdout.count("\n| listener | "), 3, done.stdout)
 
     def test_rounds_alternate_and_a_run_keeps_to_the_disk_limit(self):
         self.compare("--peers", "this", "--build", f"other={BIN}", "--shapes", "1x256", "--rounds", "2", "--disk-gib", "0.001")

@@ -29,6 +29,8 @@ PR_SET_PDEATHSIG = 1
 # What Kafka's own start scripts set.
 JVM_OPTIONS = ("-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
                "-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15", "-Djava.awt.headless=true")
+# A compiler thread that ended would take its CPU time with it.
+KEEP_COMPILERS = "-XX:-UseDynamicNumberOfCompilerThreads"
 
 
 @contextlib.contextmanager
@@ -58,21 +60,35 @@ def free_addresses(count: int) -> list[str]:
     raise Failed("no free ports")
 
 
-def is_healthy(address: str) -> bool:
+def http_get(address: str, path: str) -> str:
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with direct.open(f"http://{address}{path}", timeout=5) as response:
+        return str(response.read(), "utf-8")
+
+
+def is_healthy(address: str) -> bool:
     try:
-        with direct.open(f"http://{address}/healthz", timeout=5):
-            return True
+        http_get(address, "/healthz")
     except OSError:
         return False
+    return True
 
 
 class Cluster:
-    def __init__(self, directory: Path) -> None:
-        self.directory = directory
+    def __init__(self, directory: Path, has_tls: bool) -> None:
+        self.directory, self.has_tls = directory, has_tls
+        self.certificate, self.key = directory / "certificate.pem", directory / "key.pem"
         addresses = free_addresses(4 * NODES)
         self.clients, self.peers, self.admins, self.kafka = (addresses[first::4] for first in range(4))
+        self.kafka_tls = self.kafka
         self.processes: list[subprocess.Popen[bytes]] = []
+
+    def bootstrap(self, has_tls: bool = False) -> str:
+        return ",".join(self.kafka_tls if has_tls else self.kafka)
+
+    def create_certificate(self) -> None:
+        call("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", f"/CN={HOST}", "-addext", f"subjectAltName=IP:{HOST}",
+             "-keyout", self.key, "-out", self.certificate)
 
     def data(self, node: int) -> Path:
         return self.directory / f"data-{node}"
@@ -118,9 +134,12 @@ class Peer:
     start: Callable[[Cluster], None]
 
     @contextlib.contextmanager
-    def running(self, folder: Path) -> Iterator[Cluster]:
-        cluster = Cluster(Path(tempfile.mkdtemp(prefix="compare-", dir=folder)))
+    def running(self, folder: Path, has_tls: bool = False) -> Iterator[Cluster]:
+        """has_tls: for Kafka's clients only."""
+        cluster = Cluster(Path(tempfile.mkdtemp(prefix="compare-", dir=folder)), has_tls)
         try:
+            if has_tls:
+                cluster.create_certificate()
             self.start(cluster)
             yield cluster
         except Failed as failure:
@@ -137,6 +156,8 @@ class Peer:
 def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
     def start(cluster: Cluster) -> None:
         key = secrets.token_hex(32)
+        tls = {"tls_cert_file": str(cluster.certificate), "tls_key_file": str(cluster.key),
+               **{f"tls_{port}": "off" for port in ("client", "ws", "admin", "peer")}}
         for node in range(NODES):
             key_file = cluster.data(node) / "auth/peer.key"
             key_file.parent.mkdir(parents=True)
@@ -145,7 +166,7 @@ def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
             cluster.spawn(program, "--config", cluster.write_settings(node, json.dumps({
                 "node_id": node, "data_dir": str(cluster.data(node)), "listen_client": cluster.clients[node],
                 "listen_peer": cluster.peers[node], "listen_admin": cluster.admins[node],
-                **({"listen_kafka": cluster.kafka[node]} if serves_kafka else {}),
+                **({"listen_kafka": cluster.kafka[node]} if serves_kafka else {}), **(tls if cluster.has_tls else {}),
                 "peers": [{"node_id": other, "addr": address} for other, address in enumerate(cluster.peers)]})))
         cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
         # Any other leader hands over to node 0 after 30 s, which would end a run.
@@ -185,13 +206,18 @@ def kafka(name: str, libraries: Path, java_version: int, heap_mib: int, syncs: b
                 "min.insync.replicas": 2,
                 # A cluster serves several runs, and the files of each must be gone before the next.
                 "log.segment.delete.delay.ms": 100, "log.initial.task.delay.ms": 100}
+            if cluster.has_tls:
+                store = cluster.directory / "store.pem"
+                store.write_bytes(cluster.key.read_bytes() + cluster.certificate.read_bytes())
+                settings |= {"listeners": f"{settings['listeners']},SSL://{cluster.kafka_tls[node]}", "ssl.keystore.type": "PEM",
+                             "ssl.keystore.location": store, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL"}
             if syncs:
                 settings["log.flush.interval.messages"] = 1
             files.append(cluster.write_settings(node, "".join(f"{key}={value}\n" for key, value in settings.items())))
             call(*java, "-XX:TieredStopAtLevel=1", "kafka.tools.StorageTool", "format", "--cluster-id", cluster_id, "--config", files[node],
                  cwd=cluster.directory)
         for file in files:
-            cluster.spawn(*java, f"-Xms{heap_mib}m", f"-Xmx{heap_mib}m", *JVM_OPTIONS, "kafka.Kafka", file)
+            cluster.spawn(*java, f"-Xms{heap_mib}m", f"-Xmx{heap_mib}m", *JVM_OPTIONS, KEEP_COMPILERS, "kafka.Kafka", file)
         cluster.wait_for_each("start", lambda node: "Kafka Server started" in cluster.log(node))
 
     version = next(libraries.glob("kafka_2*.jar")).stem.partition("-")[2]

@@ -1,4 +1,5 @@
 """What the kernel counts: bytes written to a device, and the CPU time and memory of processes."""
+import contextlib
 import ctypes
 import os
 import resource
@@ -22,10 +23,48 @@ def written_bytes(folder: Path) -> int | None:
     return int(counters.read_text(encoding="utf-8").split()[6]) * SECTOR_BYTES if counters.exists() else None
 
 
+def allocated_bytes(files: list[Path]) -> int:
+    total = 0
+    for file in files:
+        with contextlib.suppress(FileNotFoundError):
+            total += file.stat().st_blocks * SECTOR_BYTES
+    return total
+
+
+def evict(files: list[Path]) -> None:
+    """From the page cache."""
+    for file in files:
+        with contextlib.suppress(FileNotFoundError), file.open("rb") as opened:
+            os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def loopback_bytes() -> int:
+    return int(Path("/proc/net/dev").read_text(encoding="utf-8").partition(" lo:")[2].split()[0])
+
+
+def idle_seconds() -> float:
+    """Of all processors, with the time that they waited for the disk."""
+    return sum(map(int, Path("/proc/stat").read_text(encoding="utf-8").split()[4:6])) / os.sysconf("SC_CLK_TCK")
+
+
+def seconds_in(stat: str) -> float:
+    fields = stat.rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
 def cpu_seconds(pid: int) -> float:
     """Of all its threads, in user and kernel mode."""
-    fields = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    return seconds_in(Path(f"/proc/{pid}/stat").read_text(encoding="utf-8"))
+
+
+def compiler_seconds(pid: int) -> float:
+    """Of a JVM's just-in-time compilers. They fall silent once it is warm."""
+    total = 0.0
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            stat = (task / "stat").read_text(encoding="utf-8")
+            total += seconds_in(stat) if " CompilerThre" in stat else 0
+    return total
 
 
 def ended_children_cpu_seconds() -> float:

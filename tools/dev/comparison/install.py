@@ -1,4 +1,5 @@
 """Installs NATS and Kafka from their makers' packages, once, in the user's cache."""
+import hashlib
 import os
 import re
 import shutil
@@ -61,6 +62,13 @@ def kafka_libraries(artifact: str = "kafka_2.13", version: str = KAFKA_VERSION) 
 
     advice = "run apt-get install maven, give --kafka-libs, or leave kafka and kafka-sync out of --peers"
     return installed(f"{artifact.partition('_')[0]}-{version}", "mvn", advice, download)
+
+
+def compiled(source: Path, libraries: Path) -> Path:
+    """The directory of the Java program's classes."""
+    name = f"{source.stem}-{hashlib.sha256(source.read_bytes()).hexdigest()[:12]}"
+    return installed(name, "javac", "run apt-get install default-jdk-headless, or leave java out of --readers",
+                     lambda into: call("javac", "-proc:none", "-cp", f"{libraries}/*", "-d", into, source))
 
 
 def java_version() -> int:

@@ -1,17 +1,22 @@
 """Generates load with Kafka's own ProducerPerformance and ConsumerPerformance, which keep the Java client's default settings."""
+import contextlib
 import dataclasses
 import random
 import re
 import string
+import subprocess
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from .clusters import NODES, Cluster
-from .commands import Failed, call
+from . import install
+from .clusters import Cluster
+from .commands import OUTPUT_CHARACTERS_MAX, Failed, call
 from .shapes import Case
 
 SUMMARY = re.compile(r"(\d+) steady state records sent, ([\d.]+) records/sec .* ([\d.]+) ms max latency, "
                      r"(\d+) ms 50th, \d+ ms 95th, (\d+) ms 99th, (\d+) ms 99.9th")
+JAVA = ("java", "-Xms512m", "-Xmx512m", "-XX:+UseParallelGC", "-Duser.language=en")
 Report = dict[str, Any]  # as `mortarmq-bench versus --json` prints it
 
 
@@ -28,11 +33,31 @@ class JavaTools:
     case: Case
 
     def run(self, tool: str, *arguments: object) -> str:
-        return call("java", "-Xms512m", "-Xmx512m", "-XX:+UseParallelGC", "-Duser.language=en", "-cp", f"{self.libraries}/*",
-                    f"org.apache.kafka.tools.{tool}", "--bootstrap-server", ",".join(self.cluster.kafka), "--topic", self.topic, *arguments)
+        return call(*JAVA, "-cp", f"{self.libraries}/*",
+                    f"org.apache.kafka.tools.{tool}", "--bootstrap-server", self.cluster.bootstrap(), "--topic", self.topic, *arguments)
 
-    def create(self) -> None:
-        self.run("TopicCommand", "--create", "--partitions", self.case.partitions, "--replication-factor", NODES)
+    @contextlib.contextmanager
+    def reader(self, count: int) -> Iterator[Callable[[], None]]:
+        """Yields a function that reads the whole topic, each time in the same JVM."""
+        has_tls, log = self.case.shape.has_tls, self.cluster.directory / "log-reader"
+        classes = install.compiled(Path(__file__).with_name("Reread.java"), self.libraries)
+        command = [*JAVA, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", f"{classes}:{self.libraries}/*", "Reread", self.topic,
+                   str(count), f"bootstrap.servers={self.cluster.bootstrap(has_tls)}"]
+        if has_tls:
+            command += ["security.protocol=SSL", "ssl.truststore.type=PEM", f"ssl.truststore.location={self.cluster.certificate}"]
+
+        def read_all() -> None:
+            assert java.stdin and java.stdout
+            with contextlib.suppress(BrokenPipeError):
+                java.stdin.write(b"\n")
+            if (line := java.stdout.readline().decode().strip()) != str(count):
+                raise Failed(f"Reread got '{line}' of {count} records: {log.read_text(encoding='utf-8')[-OUTPUT_CHARACTERS_MAX:]}")
+
+        with log.open("wb") as errors, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, bufsize=0) as java:
+            try:
+                yield read_all
+            finally:
+                java.kill()
 
     def produce(self, count: int, warm_up_count: int) -> Report:
         """The rate and the latencies leave out the first warm_up_count of the records."""

@@ -1,18 +1,20 @@
 """Measures one case on a running cluster, or the bare disk."""
 import dataclasses
 import json
+import re
 import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
 
 from . import counters, install
-from .clusters import NODES, Cluster, Peer
+from .clusters import NODES, Cluster, Peer, http_get
 from .commands import call
 from .java_tools import JavaTools, Report
+from .kcat import Kcat
+from .meter import Figures, Meter
 from .shapes import SHAPES, Case
 
-Figures = dict[str, float]
 # The most that any of the brokers stores with a message.
 RECORD_OVERHEAD_BYTES = 100
 BACKLOG_PER_SECOND = 50_000
@@ -29,6 +31,8 @@ class Runner:
     warm_up_seconds: float
     jvm_warm_up_seconds: float
     disk_bytes_max: int
+    readers: list[str]
+    read_seconds: float
     topic_count: int = 0
 
     def probe_disk(self) -> Figures:
@@ -37,65 +41,103 @@ class Runner:
             text = call(self.bench, "probe", "--probe", NODES, "--folder", scratch, "--duration", duration(min(self.seconds, 5)), "--json")
         return latencies(json.loads(text)["measured"][0])
 
-    def warm_up_jvm(self, peer: Peer, cluster: Cluster) -> None:
+    def warm_up_jvm(self, peer: Peer, cluster: Cluster, cases: list[Case]) -> None:
         """The JVM compiles what it has run often, so small requests and fetches get most of the time."""
         for name, share in ("deep", 0.1), ("latency", 0.4), ("16x16", 0.3), ("1x1", 0.2):
             topic = Topic(self, peer, cluster, Case(SHAPES[name], 16))
             topic.generate(topic.case.shape.action, share * self.jvm_warm_up_seconds, topic.count_max)
             topic.release()
+        # Idempotence, each codec and TLS have code of their own.
+        for shape in dict.fromkeys(case.shape for case in cases if case.shape.codec):
+            topic = Topic(self, peer, cluster, Case(shape, 16))
+            self.prepare_events(topic)()
+            topic.release()
 
     def prepare(self, topic: "Topic") -> Callable[[], Report]:
         """Warms the cluster up, or writes the backlog. Returns the run to measure."""
         action = topic.case.shape.action
+        first: Figures = {}
         if action == "consume":
             backlog = min(topic.count_max, max(round(BACKLOG_PER_SECOND * self.seconds), 1))
             count = topic.generate("publish", FILL_SECONDS_MAX, backlog)["acknowledged"]
         else:
             seconds = self.warm_up_seconds * (JVM_WARM_UP_FACTOR if topic.peer.protocol == "kafka" else 1)
-            count = topic.count_max - topic.generate(action, seconds, topic.count_max // 4)["acknowledged"]
-        return lambda: topic.generate(action, self.seconds, count) | {"count_max": count}
+            warm_up = topic.add(topic.generate(action, seconds, topic.count_max // 4))
+            count = topic.count_max - topic.count
+            if action == "latency":
+                first = {"first_p99_ms": latencies(warm_up["measured"][-1])["p99_ms"]}
+        return lambda: topic.generate(action, self.seconds, count) | {"count_max": count, "figures": first}
+
+    def prepare_events(self, topic: "Topic") -> Callable[[], Report]:
+        shape = topic.case.shape
+        kcat = Kcat(topic.cluster, topic.name, shape)
+        topic.create()
+        # A live consumer starts at the beginning, and should find next to nothing there.
+        warm_up_count = 100 * topic.case.partitions if shape.is_live else round(shape.client_per_second * self.warm_up_seconds)
+        topic.add(kcat.produce(min(warm_up_count, topic.count_max // 4), topic.count))
+        count_max = topic.count_max - topic.count
+        count = min(round(shape.client_per_second * self.seconds), count_max)
+        kcat.input_file(count)
+        return lambda: kcat.produce(count, topic.count) | {"count_max": count_max}
 
     def prepare_java(self, topic: "Topic") -> Callable[[], Report]:
         shape = topic.case.shape
-        tools = JavaTools(install.kafka_libraries("kafka-tools"), topic.cluster, topic.name, topic.case)
-        tools.create()
+        tools = topic.java_tools()
+        topic.create()
         seconds = self.warm_up_seconds + self.seconds
-        count = max(min(topic.count_max, round(shape.java_per_second * seconds)), 2)
+        count = max(min(topic.count_max, round(shape.client_per_second * seconds)), 2)
         warm_up_count = max(int(count * self.warm_up_seconds / seconds), 1)
         if shape.action != "consume":
             return lambda: tools.produce(count, warm_up_count) | {"count_max": topic.count_max}
-        tools.produce(count, warm_up_count)
-        return lambda: tools.consume(count)
+        topic.add(tools.produce(count, warm_up_count))
+        return lambda: tools.consume(topic.count)
 
     def measure(self, peer: Peer, cluster: Cluster, case: Case) -> Figures:
         topic = Topic(self, peer, cluster, case)
-        run = self.prepare_java(topic) if case.shape.java_per_second else self.prepare(topic)
-        pids = [process.pid for process in cluster.processes]
+        run = (self.prepare_events if case.shape.codec else self.prepare_java if case.shape.uses_kafka_client else self.prepare)(topic)
         written_before = counters.written_bytes(self.folder)
-        cluster.check_alive()
-        for pid in pids:
-            counters.reset_peak_memory(pid)
-        cpu_before = [counters.cpu_seconds(pid) for pid in pids]
         client_before = counters.ended_children_cpu_seconds()
-        report = run()
-        client_cpu = counters.ended_children_cpu_seconds() - client_before
-        cluster.check_alive()
-        cpu = [counters.cpu_seconds(pid) - before for pid, before in zip(pids, cpu_before, strict=True)]
-        memory = [counters.peak_memory_mib(pid) for pid in pids]
-        written_after = counters.written_bytes(self.folder)
-        topic.release()
-
+        meter = Meter(cluster)
+        report = topic.add(run())
         messages = max(report["acknowledged"], report["delivered"], 1)
-        figures: Figures = {
-            "per_second": report["per_second"], "messages": messages, "seconds": report["elapsed_ms"] / 1000,
-            "resent": report["resent"], "abandoned": report["abandoned"], "memory_mib": sum(memory), "node_memory_mib": max(memory),
-            "leader_cpu_us": 1e6 * max(cpu) / messages, "cluster_cpu_us": 1e6 * sum(cpu) / messages,
-            "client_cpu_us": 1e6 * client_cpu / messages}
+        figures = meter.figures(messages)
+        figures |= report.get("figures", {}) | {
+            "per_second": report["per_second"], "seconds": report["elapsed_ms"] / 1000, "resent": report["resent"],
+            "abandoned": report["abandoned"], "client_cpu_us": 1e6 * (counters.ended_children_cpu_seconds() - client_before) / messages}
+        written_after = counters.written_bytes(self.folder)
         if report["acknowledged"]:
-            figures |= latencies(report["measured"][-1]) | {"reached_disk_limit": report["acknowledged"] >= report["count_max"]}
+            figures |= {"reached_disk_limit": report["acknowledged"] >= report["count_max"]}
+            if "measured" in report:
+                figures |= latencies(report["measured"][-1])
+            if peer.protocol != "nats":
+                figures["stored_bytes"] = topic.stored_bytes() / topic.count
             if written_before is not None and written_after is not None:
                 figures["disk_ratio"] = (written_after - written_before) / (NODES * report["acknowledged"] * case.shape.size)
+        for reader in self.readers if case.shape.is_read_back else ():
+            figures |= {f"{reader}.{key}": value for key, value in self.read_back(topic, reader).items()}
+        topic.release()
         return figures
+
+    def read_back(self, topic: "Topic", reader: str) -> Figures:
+        """Reads the topic again and again. MortarMQ writes past the page cache, so its files are evicted each time."""
+        def read_for(read_all: Callable[[], None], seconds: float, uncached: list[Path]) -> list[float]:
+            times: list[float] = []
+            while sum(times) < seconds:
+                counters.evict(uncached)
+                start = time.monotonic()
+                read_all()
+                times.append(time.monotonic() - start)
+            return times
+
+        client: JavaTools | Kcat = topic.java_tools() if reader == "java" else Kcat(topic.cluster, topic.name, topic.case.shape)
+        files = topic.files() if topic.peer.protocol == "mortarmq" else []
+        with client.reader(topic.count) as read_all:
+            read_for(read_all, self.warm_up_seconds * (JVM_WARM_UP_FACTOR if reader == "java" else 1), [])
+            meter, loopback_before = Meter(topic.cluster), counters.loopback_bytes()
+            times = read_for(read_all, self.read_seconds, files)
+            messages = topic.count * len(times)
+            return meter.figures(messages) | {"per_second": round(messages / sum(times)), "seconds": sum(times),
+                                              "fetched_bytes": (counters.loopback_bytes() - loopback_before) / messages}
 
 
 class Topic:
@@ -104,6 +146,30 @@ class Topic:
         self.name = f"topic{runner.topic_count}"
         self.bench, self.peer, self.cluster, self.case = runner.bench, peer, cluster, case
         self.count_max = runner.disk_bytes_max // (NODES * (case.shape.size + RECORD_OVERHEAD_BYTES))
+        self.count = 0
+
+    def create(self) -> None:
+        """With one message, which takes less time than starting a JVM for Kafka's tool."""
+        self.add(self.generate("publish", FILL_SECONDS_MAX, 1))
+
+    def add(self, report: Report) -> Report:
+        self.count += report["acknowledged"]
+        return report
+
+    def java_tools(self) -> JavaTools:
+        return JavaTools(install.kafka_libraries("kafka-tools"), self.cluster, self.name, self.case)
+
+    def files(self) -> list[Path]:
+        """On the first node, which is MortarMQ's leader."""
+        return list(self.cluster.data(0).glob(f"{self.name}-*/*" if self.peer.protocol == "kafka" else "topics/*/*/*"))
+
+    def stored_bytes(self) -> int:
+        allocated = counters.allocated_bytes(self.files())
+        if self.peer.protocol == "kafka":
+            return allocated
+        # The metric includes the records that are only in the journal so far.
+        size = re.search(rf'^mortarmq_topic_size_bytes{{topic="{self.name}"}} (\d+)', http_get(self.cluster.admins[0], "/metrics"), re.MULTILINE)
+        return max(allocated, int(size[1]) if size else 0)
 
     def generate(self, action: str, seconds: float, count: int) -> Report:
         report: Report = json.loads(call(

@@ -1,6 +1,11 @@
 """The loads that are compared."""
 import dataclasses
 
+from .events import EVENT_BYTES
+
+CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+READERS = ("librdkafka", "java")
+
 
 @dataclasses.dataclass(frozen=True)
 class Shape:
@@ -14,8 +19,19 @@ class Shape:
     run_length: int = 1
     rate: int = 0
     is_default: bool = True
-    # For Kafka's own tools, which send a number of records: so many for each second that a run should take.
-    java_per_second: int = 0
+    # For Kafka's clients, which send a number of records: so many for each second that a run should take.
+    client_per_second: int = 0
+    codec: str = ""  # with one, librdkafka sends events; otherwise the client is Java's
+    is_live: bool = False
+    has_tls: bool = False
+
+    @property
+    def uses_kafka_client(self) -> bool:
+        return self.client_per_second > 0
+
+    @property
+    def is_read_back(self) -> bool:
+        return self.uses_kafka_client and self.action == "publish" and not self.rate and not self.is_live
 
     def arguments(self) -> list[object]:
         return ["--connections", self.connections, "--outstanding", self.outstanding, "--size", self.size,
@@ -26,7 +42,12 @@ ONE, ALL = (1,), (1, 16, 256)
 
 
 def java(name: str, description: str, per_second: int, action: str = "publish", size: int = 1024, rate: int = 0) -> Shape:
-    return Shape(name, description, 4, 1000, ALL, action, size, 250, rate, is_default=False, java_per_second=per_second)
+    return Shape(name, description, 4, 1000, ALL, action, size, 250, rate, is_default=False, client_per_second=per_second)
+
+
+def events(name: str, description: str, codec: str, is_live: bool = False, has_tls: bool = False) -> Shape:
+    return Shape(name, description, 1, 1, (16,) if is_live or has_tls else ALL, size=EVENT_BYTES, is_default=False,
+                 client_per_second=300_000, codec=codec, is_live=is_live, has_tls=has_tls)
 
 
 SHAPES = {shape.name: shape for shape in (
@@ -40,6 +61,10 @@ SHAPES = {shape.name: shape for shape in (
     Shape("consume", "one consumer reads a backlog that deep has written; only Kafka's does not acknowledge", 4, 1000, ALL, "consume",
           run_length=250),
     Shape("latency", "from publish to delivery, at 5,000 messages a second from 4 producers", 4, 1000, ALL, "latency", rate=5000),
+    Shape("first-seconds", "latency with 256 producers", 256, 256, (256,), "latency", rate=5000, is_default=False),
+    *(events(f"events-{codec}", f"keyed JSON events from librdkafka, with compression.codec={codec}", codec) for codec in CODECS),
+    events("events-live", "events-lz4 while a librdkafka consumer reads them; the run ends when it has all", "lz4", is_live=True),
+    events("events-tls", "events-lz4 with TLS between the clients and the brokers", "lz4", has_tls=True),
     java("java", "ProducerPerformance at full speed", 40_000),
     java("java-small", "ProducerPerformance with messages of 100 bytes", 300_000, size=100),
     java("java-rate", "ProducerPerformance at 5,000 messages a second", 5000, rate=5000),

@@ -14,6 +14,8 @@ function(mortar_kafka_client_test name file)
 endfunction()
 
 mortar_kafka_test(smoke smoke_test.py)
+mortar_kafka_test(fetch fetch_test.py Batches)
+mortar_kafka_client_test(fetch_gaps fetch_test.py Gaps)
 mortar_kafka_client_test(setup setup_test.py)
 mortar_kafka_test(status status_test.py)
 mortar_kafka_test(directory_cli directory_test.py Cli)

@@ -2,6 +2,7 @@
 """Overloads brokers with hundreds of Kafka connections, and checks their peak memory against memory_max_bytes. usage: memory_test.py BIN"""
 
 import contextlib
+import itertools
 import re
 import socket
 import sys
@@ -107,12 +108,14 @@ class Memory(KafkaCase):
             list(pool.map(send, [self.connect() for _ in range(200)]))
 
     def test_unread_fetches(self):
-        self.start_with_topic(partition_count=3)
-        for index, (size, count) in enumerate([(4 * MIB, 1), (15 * MIB, 1), (1000, 10_000)]):
-            records = batch([{"value": bytes(size)}] * count, codec="gzip")
+        self.start_with_topic(partition_count=6)
+        shapes = itertools.product(("none", "gzip"), [(4 * MIB, 2), (15 * MIB, 1), (1000, 10_000)])
+        for index, (codec, (size, count)) in enumerate(shapes):
+            records = batch([{"value": bytes(size)}] * count, codec=codec)
             self.assertEqual(errors_of(self.connect().call("Produce", topics=in_topic([{"index": index, "records": records}]))), {"NONE"})
-            self.assertTrue(is_one_served(self.flood("Fetch", topics=in_topic([{"index": index}]))))
-            self.connections.close()
+            for limit in 16 * MIB, 1000:  # whole, and unpacked
+                self.assertTrue(is_one_served(self.flood("Fetch", topics=in_topic([{"index": index, "max_bytes": limit}]))))
+                self.connections.close()
 
     def test_waiting_fetches_of_many_partitions(self):
         self.start_with_topic()

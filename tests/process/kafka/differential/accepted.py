@@ -36,12 +36,7 @@ ACCEPTED = {
         *response(ABSENT, OK, "produce_contents", "timestamp in the year 3000, read"),
         *field("*/message.timestamp.after.max.ms/value", "3600000", str(2**63 - 1), "topic_creation", "*")],
     "Fetched batches": [
-        *field("compression", 4, 0, "fetch_batches", "*"),
-        *field("producer", "an id", -1, "fetch_batches", "*"),
-        *field("epoch", 2, -1, "fetch_batches", "*"),
-        *field("sequence", 0, -1, "fetch_batches", "*"),
-        *field("first", 0, 1, "fetch_batches", "from the middle"),
-        *field("*/compression.type/value", "producer", "uncompressed", "*", "*")],
+        *field("compression", 4, 0, "fetch_batches", "above the limit")],
     "Retention": [
         *field("*/retention.ms/value", "604800000", "-1", "*", "*")],
     "Other settings": [

@@ -103,6 +103,8 @@ def fetch_batches(s):
         [(header, records)] = read_batches(only_partition(s.call("Fetch", topics=one(topic, offset=offset)))["records"])
         s.note(step, header | {"first": records[0]["offset"]})
     fetch(s, "zstd in version 9", topic, version=9)
+    [(header, _)] = read_batches(only_partition(s.call("Fetch", topics=one(topic, offset=1, max_bytes=1)))["records"])
+    s.note("above the limit", {"compression": header["compression"]})
 
 
 def list_offsets(s):

@@ -4,7 +4,9 @@
 // Use:    T x = MORTAR_TRY(expr);  passes an error on to the caller of the enclosing function.
 #pragma once
 
+#include <new>
 #include <string>
+#include <type_traits>
 #include <utility>
 #include <variant>
 
@@ -20,39 +22,70 @@ struct [[nodiscard]] Error {
     int line;
 
     // e.g. "NO_SPACE: write of 4096 bytes at 81920 in topics/1/0/...seg"
-    std::string to_string() const {
+    [[gnu::noinline]] std::string to_string() const {
         std::string text(error_name(code));
         if (!detail.empty()) text.append(": ").append(detail);
         return text;
     }
 };
 
-inline Error make_error(ErrorCode code, std::string detail = {},
-                        const char* file = __builtin_FILE(), int line = __builtin_LINE()) {
+[[gnu::noinline]] inline Error make_error(ErrorCode code, std::string detail = {},
+                                          const char* file = __builtin_FILE(),
+                                          int line = __builtin_LINE()) {
     return Error{code, std::move(detail), file, line};
 }
+
+// Nearly every function returns a Result, so its code decides the compile time. That is why it is a plain union, and why these
+// are not inlined.
+namespace result_detail {
+[[gnu::noinline]] inline void construct(Error* at, const Error& from) {
+    ::new (at) Error(from);
+}
+[[gnu::noinline]] inline void construct(Error* at, Error&& from) noexcept {
+    ::new (at) Error(std::move(from));
+}
+[[gnu::noinline]] inline void destroy(Error* error) noexcept {
+    error->~Error();
+}
+}  // namespace result_detail
 
 template <class T>
 class [[nodiscard]] Result {
   public:
     // NOLINTNEXTLINE(google-explicit-constructor): `return value;` and `return error;` are the point.
-    Result(T value) : state_(std::in_place_index<0>, std::move(value)) {}
+    Result(T value) : value_(std::move(value)) {}
     // NOLINTNEXTLINE(google-explicit-constructor)
-    Result(Error error) : state_(std::in_place_index<1>, std::move(error)) {}
+    Result(const Error& error) { fail(error); }
+    // NOLINTNEXTLINE(google-explicit-constructor)
+    Result(Error&& error) { fail(std::move(error)); }
+    Result(const Result& other) requires std::is_copy_constructible_v<T> {
+        if (other.is_ok_)
+            ::new (&value_) T(other.value_);
+        else
+            fail(other.error_);
+    }
+    Result(Result&& other) noexcept { take(other); }
+    Result& operator=(Result other) noexcept {
+        destroy();
+        is_ok_ = true;
+        take(other);
+        return *this;
+    }
+    ~Result() { destroy(); }
 
-    bool ok() const { return state_.index() == 0; }
+    bool ok() const { return is_ok_; }
     explicit operator bool() const { return ok(); }
     T& value() & {
         MORTAR_ASSERT(ok());
-        return *std::get_if<0>(&state_);
+        return value_;
     }
     const T& value() const& {
         MORTAR_ASSERT(ok());
-        return *std::get_if<0>(&state_);
+        return value_;
     }
     T&& value() && {
         MORTAR_ASSERT(ok());
-        return std::move(*std::get_if<0>(&state_));
+        return std::move(value_);
     }
     T& operator*() & { return value(); }
     const T& operator*() const& { return value(); }
@@ -61,40 +94,91 @@ class [[nodiscard]] Result {
     const T* operator->() const { return &value(); }
     const Error& error() const& {
         MORTAR_ASSERT(!ok());
-        return *std::get_if<1>(&state_);
+        return error_;
     }
     Error&& error() && {
         MORTAR_ASSERT(!ok());
-        return std::move(*std::get_if<1>(&state_));
+        return std::move(error_);
     }
     bool is(ErrorCode code) const { return !ok() && error().code == code; }
 
   private:
-    std::variant<T, Error> state_;
+    // The flag is set last, because gcc assumes that the call may change it, and would warn of an unset value.
+    template <class From>
+    void fail(From&& error) {
+        result_detail::construct(&error_, std::forward<From>(error));
+        is_ok_ = false;
+    }
+    void take(Result& other) noexcept {
+        if (other.is_ok_)
+            ::new (&value_) T(std::move(other.value_));
+        else
+            fail(std::move(other.error_));
+    }
+    void destroy() noexcept {
+        if (is_ok_)
+            value_.~T();
+        else
+            result_detail::destroy(&error_);
+    }
+
+    union {
+        std::remove_const_t<T> value_;
+        Error error_;
+    };
+    bool is_ok_ = true;
 };
 
 template <>
 class [[nodiscard]] Result<void> {
   public:
-    Result() = default;
+    Result() noexcept {}
     // NOLINTNEXTLINE(google-explicit-constructor)
-    Result(Error error) : state_(std::move(error)) {}
+    Result(const Error& error) { fail(error); }
+    // NOLINTNEXTLINE(google-explicit-constructor)
+    Result(Error&& error) { fail(std::move(error)); }
+    Result(const Result& other) {
+        if (!other.is_ok_) fail(other.error_);
+    }
+    Result(Result&& other) noexcept { take(other); }
+    Result& operator=(Result other) noexcept {
+        destroy();
+        is_ok_ = true;
+        take(other);
+        return *this;
+    }
+    ~Result() { destroy(); }
 
-    bool ok() const { return state_.index() == 0; }
+    bool ok() const { return is_ok_; }
     explicit operator bool() const { return ok(); }
     void value() const { MORTAR_ASSERT(ok()); }
     const Error& error() const& {
         MORTAR_ASSERT(!ok());
-        return *std::get_if<1>(&state_);
+        return error_;
     }
     Error&& error() && {
         MORTAR_ASSERT(!ok());
-        return std::move(*std::get_if<1>(&state_));
+        return std::move(error_);
     }
     bool is(ErrorCode code) const { return !ok() && error().code == code; }
 
   private:
-    std::variant<std::monostate, Error> state_;
+    template <class From>
+    void fail(From&& error) {
+        result_detail::construct(&error_, std::forward<From>(error));
+        is_ok_ = false;
+    }
+    void take(Result& other) noexcept {
+        if (!other.is_ok_) fail(std::move(other.error_));
+    }
+    void destroy() noexcept {
+        if (!is_ok_) result_detail::destroy(&error_);
+    }
+
+    union {
+        Error error_;
+    };
+    bool is_ok_ = true;
 };
 
 }  // namespace mortar

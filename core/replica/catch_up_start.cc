@@ -63,7 +63,7 @@ Result<MetadataSnapshot> CatchUp::fetch_start(Fiber& fiber, PartitionKey key,
 
 // The start's record is committed. So whatever an intact log without it holds is either trimmed too, or was never committed.
 Result<void> CatchUp::adopt_start(Fiber& fiber, PartitionKey key, const CopySource& source) {
-    const Error changed = make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
+    Error changed = make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
     const Result<MetadataSnapshot> file = fetch_start(fiber, key, source);
     if (file.is(ErrorCode::NOT_FOUND)) return changed;
     if (!file.ok()) return file.error();

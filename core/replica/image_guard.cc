@@ -119,12 +119,12 @@ Result<void> ImageGuard::on_stamps(NodeId node, const peer::Stamps& stamps) {
         const bool is_alone = options_.forks != nullptr && accusers_.size() == 1;
         if (is_alone && has_worked && worked_in_ < stamps.yours.installed_epoch) {
             MORTAR_SOMETIMES(true, "stamps: a peer has run in a copy of the cluster");
-            const Error refusal = options_.forks->refuse_copy(node);
+            Error refusal = options_.forks->refuse_copy(node);
             options_.on_copy();
             return refusal;
         }
         MORTAR_SOMETIMES(true, "stamps: a node finds its disk outdated");
-        const Error verdict =
+        Error verdict =
             make_error(ErrorCode::OUTDATED_DISK, "the data directory is an old copy: node " +
                                                      std::to_string(node.value) +
                                                      " has seen a later state of this node");

@@ -82,7 +82,7 @@ Result<void> rename_to_new_name(const FilePath& from, const FilePath& to) {
     // NFS lacks that flag. There, mkdir claims the name, and rename replaces the empty directory.
     if ((errno == EINVAL || errno == ENOSYS) && ::mkdir(to.c_str(), S_IRWXU) == 0) {
         if (::rename(from.c_str(), to.c_str()) == 0) return {};
-        const Error error = errno_error("create", to);
+        Error error = errno_error("create", to);
         ::rmdir(to.c_str());
         return error;
     }

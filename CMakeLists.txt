@@ -105,7 +105,17 @@ mortar_library(mortar_model sim/model)
 target_link_libraries(mortar_model PUBLIC fmt::fmt)
 
 file(GLOB MODEL_SOURCES RELATIVE ${CMAKE_SOURCE_DIR}/sim sim/model/*.cc)
-mortar_library(mortar_sim sim EXCEPT ${MODEL_SOURCES})
+# A run spends little time in these directories.
+set(SCRIPT_PATTERNS acceptance cli drill handler kafka regression report search serve)
+list(TRANSFORM SCRIPT_PATTERNS REPLACE ".+" "sim/\\0/*.cc")
+file(GLOB SCRIPT_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR}/sim ${SCRIPT_PATTERNS})
+mortar_library(mortar_sim sim EXCEPT ${MODEL_SOURCES} ${SCRIPT_SOURCES})
+list(TRANSFORM SCRIPT_SOURCES PREPEND sim/)
+add_library(mortar_sim_scripts OBJECT ${SCRIPT_SOURCES})
+target_link_libraries(mortar_sim_scripts PRIVATE mortar_flags fmt::fmt nlohmann_json::nlohmann_json)
+mortar_compile_in_batches(mortar_sim_scripts 20)
+mortar_optimize_lightly(mortar_sim_scripts)
+target_sources(mortar_sim PRIVATE $<TARGET_OBJECTS:mortar_sim_scripts>)
 target_link_libraries(mortar_sim PUBLIC mortar_model mortar_io_sim mortar_nemesis mortar_io_real
   PRIVATE nlohmann_json::nlohmann_json PkgConfig::CODECS)
 # The picture of a run is a page that the program carries.

@@ -103,16 +103,16 @@ Result<void> accept_running_clients(Site& site) {
     if (Features(cluster.brokers().front()->options().initial_format).id_gaps)
         second = MORTAR_TRY(expect_another_id(site, archive, "second", second));
 
-    RunningClients clients(cluster, "second");
-    MORTAR_TRY(clients.use_topic());
+    const auto clients = std::make_unique<RunningClients>(cluster, "second");
+    MORTAR_TRY(clients->use_topic());
     // Until the id has another topic.
-    clients.node().pause(seconds(10));
+    clients->node().pause(seconds(10));
     MORTAR_TRY(restore_whole_site(site, archive, pair_of(second) - pair_of(first.topic_id)));
     const TopicId third = MORTAR_TRY(cluster.create_topic("third"));
     MORTAR_TRY(cluster.expect(third == second, "a restore skips as many ids as it is told"));
     MORTAR_TRY(cluster.publish("third", 0));
     if (cluster.rng().one_in(2)) MORTAR_TRY(cluster.create_topic("second"));
-    return clients.expect_unknown_topic();
+    return clients->expect_unknown_topic();
 }
 
 }  // namespace mortar::sim

@@ -2,7 +2,6 @@
 function(mortar_program name)
   add_executable(${name} ${ARGN})
   target_link_libraries(${name} PRIVATE mortar_broker mortar_flags)
-  mortar_precompile_headers(${name})
   mortar_optimize_lightly(${name})
 endfunction()
 
@@ -53,7 +52,8 @@ mortar_compile_in_batches(mortar_cli 20)
 mortar_program(mortarmq tools/programs/cli/main.cc tools/programs/cli/completion.cc)
 target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
 mortar_compile_in_batches(mortarmq 2)
-mortar_precompile_headers(mortar_cli mortar_command_line mortar_tools_common mortar_io_real)
+mortar_optimize_lightly(mortar_cli)
+mortar_precompile_headers(mortar_tools_common mortar_io_real)
 
 mortar_library(mortar_bench tools/programs/bench)
 target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
@@ -84,7 +84,7 @@ foreach(program mqtt_pub mqtt_sub mqtt-bridge)
   target_link_libraries(${program} PRIVATE mortar_mqtt)
 endforeach()
 
-mortar_precompile_headers(mortar_bench mortar_dump mortar_mqtt mortar_realsim)
+mortar_precompile_headers(mortar_bench mortar_mqtt)
 mortar_optimize_lightly(mortar_dump mortar_realsim)
 
 install(FILES tools/python/mortarmq.py DESTINATION lib/python3/dist-packages COMPONENT programs)

@@ -10,16 +10,19 @@ function(mortar_compile_in_batches target size)
   endif()
 endfunction()
 
-# mortar_precompile_headers([GTEST] TARGET...): the standard headers, and GoogleTest's, are parsed once, and gcc collects its garbage
+# mortar_precompile_headers([GTEST | LIGHT] TARGET...): the standard headers, and GoogleTest's, are parsed once, and gcc collects its garbage
 # less often. Builds with clang or without batches do neither, so they still notice a missing include.
+# gcc silently takes the optimization level from the precompiled header, so each level needs its own.
 function(mortar_precompile_headers)
-  cmake_parse_arguments(PARSE_ARGV 0 arg GTEST "" "")
+  cmake_parse_arguments(PARSE_ARGV 0 arg "GTEST;LIGHT" "" "")
   if(NOT MORTAR_UNITY OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     return()
   endif()
   set(headers mortar_headers)
   if(arg_GTEST)
     set(headers mortar_test_headers)
+  elseif(arg_LIGHT)
+    set(headers mortar_light_headers)
   endif()
   if(NOT TARGET ${headers})
     file(CONFIGURE OUTPUT headers.cc CONTENT "")
@@ -31,6 +34,8 @@ function(mortar_precompile_headers)
       target_link_libraries(${headers} PRIVATE GTest::gtest)
       target_compile_options(${headers} PRIVATE -Og)
       target_precompile_headers(${headers} PRIVATE <gtest/gtest.h>)
+    elseif(arg_LIGHT)
+      target_compile_options(${headers} PRIVATE $<$<CONFIG:Release>:-O1>)
     endif()
   endif()
   foreach(target ${arg_UNPARSED_ARGUMENTS})
@@ -40,8 +45,9 @@ function(mortar_precompile_headers)
   endforeach()
 endfunction()
 
-# For code that no message passes through: arguments, configuration, metadata, status pages. It compiles a quarter faster.
+# For code that no message passes through: arguments, scripts, status pages. It compiles a quarter faster, and gets precompiled headers.
 function(mortar_optimize_lightly)
+  mortar_precompile_headers(LIGHT ${ARGN})
   foreach(target ${ARGN})
     target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>
       # At -O1 gcc takes the value of an empty std::optional for used.

@@ -63,8 +63,6 @@ class KafkaChecker : public Checker {
     virtual void on_batch_sent(const kafka_wire::Batch&) {}
     virtual void on_batch_ok(KafkaTicks, PartitionKey, const kafka_wire::Batch&,
                              std::int64_t /*base_offset*/) {}
-    // After on_batch_ok, unless the batch or the settings of its topic give the broker a reason to change it.
-    virtual void on_verbatim_batch(PartitionKey, std::int64_t /*base_offset*/) {}
     virtual void on_batch_error(const kafka_wire::Batch&, const KafkaBatchError&) {}
     virtual void on_fetched(KafkaTicks, const KafkaFetched&) {}
     virtual void on_out_of_range(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}

@@ -491,7 +491,8 @@ const std::vector<RareEvent>& rare_events() {
         // The Kafka listener, which only runs with kafka=1 have.
         {BOTH, "kafka: the offsets topic is compacted", "its older records are then trimmed"},
         {THREE, "kafka: a write of offsets has an unknown outcome", "the topic is read again"},
-        {THREE, "partition: an incomplete batch is truncated", "a crash or an election cut it"},
+        {NONE, "partition: an incomplete batch is truncated",
+         "a crash or an election cut it, in storage format 3"},
         {NONE, "publish: a batch is out of order", "an earlier one was refused"},
         {BOTH, "kafka producer: a batch is sent again", "its response was lost, or an error"},
         {BOTH, "kafka producer: it gives up open batches", "it goes on in a later producer epoch"},

@@ -1,5 +1,5 @@
 // 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these.
-// The batch's checksum stands for the bytes. Checker 85 knows the topics' settings, and judges the batches that they change.
+// The batch's checksum stands for the bytes. The built-in producers give a broker no reason to change a batch; checker 85 does.
 #include <unordered_set>
 
 #include "core/base/assert.h"
@@ -14,7 +14,8 @@ class KafkaBytesKept final : public KafkaChecker {
         : KafkaChecker(KAFKA_BYTES_CHECKER, violations), world_(world) {}
 
     void on_batch_sent(const kafka_wire::Batch& batch) override { sent_.insert(batch.checksum); }
-    void on_verbatim_batch(PartitionKey log, std::int64_t base_offset) override {
+    void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch&,
+                     std::int64_t base_offset) override {
         acknowledged_[log].push_back(static_cast<std::uint64_t>(base_offset) + 1);
     }
 

@@ -100,17 +100,6 @@ bool decode_records(ByteSpan bytes, std::uint64_t base_time, Batch& batch) {
     return true;
 }
 
-bool fits_its_header(const Batch& batch, std::int64_t max_time) {
-    std::int64_t latest = -1;
-    std::uint64_t index = 0;
-    for (const Record& record : batch.records) {
-        if (static_cast<std::uint64_t>(record.offset) != index++ || record.has_append_time)
-            return false;
-        latest = std::max(latest, record.timestamp_unix_ms);
-    }
-    return latest == max_time && batch.end_offset == std::ssize(batch.records);
-}
-
 ByteSpan bytes_or_empty(const NullableString& text) {
     return text ? as_byte_span(*text) : ByteSpan();
 }
@@ -176,7 +165,8 @@ ByteVector encode_batch(const Batch& batch) {
     body.u16(static_cast<std::uint16_t>(batch.codec));
     body.u32(static_cast<std::uint32_t>(batch.records.size() - 1));
     body.u64(static_cast<std::uint64_t>(first.timestamp_unix_ms));
-    body.u64(static_cast<std::uint64_t>(latest->timestamp_unix_ms));
+    body.u64(static_cast<std::uint64_t>(
+        batch.flaw == Flaw::NO_LATEST_TIME ? -1 : latest->timestamp_unix_ms));
     body.u64(static_cast<std::uint64_t>(batch.producer_id));
     body.u16(static_cast<std::uint16_t>(batch.producer_epoch));
     body.u32(static_cast<std::uint32_t>(batch.base_sequence));
@@ -186,7 +176,8 @@ ByteVector encode_batch(const Batch& batch) {
     std::int64_t index = 0;
     for (const Record& record : batch.records) {
         const ByteVector encoded =
-            record_body(record, record.timestamp_unix_ms - first.timestamp_unix_ms, index++);
+            record_body(record, record.timestamp_unix_ms - first.timestamp_unix_ms,
+                        batch.flaw == Flaw::NO_OFFSETS ? 0 : index++);
         write_signed(records, std::ssize(encoded));
         records.bytes(encoded);
     }
@@ -223,7 +214,6 @@ std::optional<Batch> decode_stored_batch(ByteSpan bytes, std::uint64_t base_offs
         record.has_append_time = (attributes & LOG_APPEND_TIME_BIT) != 0;
         if (record.has_append_time) record.timestamp_unix_ms = max_time;
     }
-    batch.needs_correction = !fits_its_header(batch, max_time);
     return batch;
 }
 

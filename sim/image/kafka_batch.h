@@ -29,20 +29,23 @@ struct Record {
     std::optional<std::uint64_t> headers_digest() const;
 };
 
+// Mistakes of real producers, which a broker corrects.
+enum class Flaw : std::uint8_t { NONE, NO_LATEST_TIME, NO_OFFSETS };
+
 struct Batch {
     std::int64_t producer_id = -1;  // -1: not idempotent
     std::int16_t producer_epoch = -1;
     std::int32_t base_sequence = -1;
     std::vector<Record> records = {};
     Codec codec = Codec::NONE;
+    Flaw flaw = Flaw::NONE;  // for encode_batch
 
     // These are only of a decoded batch.
     std::int32_t leader_epoch = -1;
     std::int64_t base_offset = 0;
-    std::int64_t end_offset = 0;    // by its header, even if it lacks records
-    std::uint32_t checksum = 0;     // stands for all that a broker stores of it
-    std::size_t size_bytes = 0;     // on the wire
-    bool needs_correction = false;  // if it is produced: its offsets or its latest time are wrong
+    std::int64_t end_offset = 0;  // by its header, even if it lacks records
+    std::uint32_t checksum = 0;   // stands for all that a broker stores of it
+    std::size_t size_bytes = 0;   // on the wire
 
     std::size_t count() const { return records.size(); }
     // What the log holds as producer_id and producer_seq of the record with this index.

@@ -12,7 +12,7 @@ namespace mortar::sim::kafka_wire {
 struct ModelBatch {
     std::int64_t base_offset = 0;
     Codec codec = Codec::NONE;
-    ByteVector sent = {};  // empty if the topic's settings change it
+    ByteVector sent = {};  // empty if the broker encodes it again
 };
 
 struct ModelPartition {

@@ -53,13 +53,18 @@ Fetch::Fetched predict_fetched(Trial& trial, Route route, const TopicPartition& 
 }
 
 // A stored batch comes whole, unless the client cannot take it or must not see its beginning.
-void compare_batch(Trial& trial, Route route, const ModelPartition& log, std::int32_t bytes_max,
-                   const Batch& batch) {
+void compare_batch(Trial& trial, Route route, const TopicPartition& partition,
+                   std::int32_t bytes_max, const Batch& batch) {
+    const ModelPartition& log = trial.model.partition(partition);
     const auto found = log.batches.upper_bound(batch.base_offset);
     if (found == log.batches.end()) return;  // its records differ too
     const auto& [end, stored] = *found;
     if (stored.codec == Codec::ZSTD && route.version < FETCH_VERSION_OF_ZSTD)
         return trial.talk.expect(batch.codec == Codec::NONE, "an old Fetch gets no Zstandard");
+    const auto& settings = trial.model.topics.at(partition.first).settings;
+    if (const auto type = settings.find("compression.type");
+        stored.codec != Codec::NONE && type != settings.end() && type->second == "uncompressed")
+        return trial.talk.expect(batch.codec == Codec::NONE, "the topic is fetched uncompressed");
     if (stored.base_offset < log.start ||
         bytes_max < (stored.sent.empty() ? AMPLE_BYTES : std::ssize(stored.sent)))
         return;
@@ -72,15 +77,16 @@ void compare_batch(Trial& trial, Route route, const ModelPartition& log, std::in
 }
 
 // Returns the offset after them.
-std::int64_t compare_records(Trial& trial, Route route, const ModelPartition& log,
+std::int64_t compare_records(Trial& trial, Route route, const TopicPartition& partition,
                              std::int64_t offset, std::int32_t bytes_max, ByteSpan bytes) {
+    const ModelPartition& log = trial.model.partition(partition);
     const auto batches = decode_batches(bytes);
     trial.talk.expect(batches.has_value(), "fetched batches decode");
     if (!batches || batches->empty()) return offset;
     trial.talk.expect(batches->front().end_offset > offset, "the first batch has the offset");
     offset = std::clamp(batches->front().base_offset, log.start, offset);
     for (const Batch& batch : *batches) {
-        compare_batch(trial, route, log, bytes_max, batch);
+        compare_batch(trial, route, partition, bytes_max, batch);
         for (const Record& record : batch.records) {
             const auto at = static_cast<std::size_t>(offset++);
             if (at >= log.records.size() || record != log.records[at] ||
@@ -119,9 +125,9 @@ FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& li
         for (const Fetch::Fetched& fetched : partitions) {
             if (fetched.error != NO_ERROR) continue;
             const Fetch::Partition& asked = listed.at({name, fetched.index});
-            const std::int64_t next = compare_records(
-                trial, route, trial.model.partition({name, fetched.index}), asked.offset,
-                std::min(bytes_max, asked.bytes_max), fetched.batches);
+            const std::int64_t next =
+                compare_records(trial, route, {name, fetched.index}, asked.offset,
+                                std::min(bytes_max, asked.bytes_max), fetched.batches);
             const std::int64_t room =
                 std::clamp<std::int64_t>(bytes_max - total_bytes, 0, asked.bytes_max);
             trial.talk.expect(std::ssize(fetched.batches) <= room ||

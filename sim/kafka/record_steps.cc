@@ -55,6 +55,7 @@ Batch draw_batch(Trial& trial, Route route, const TopicPartition& partition) {
         batch.records.push_back(std::move(record));
     } while (trial.rng.one_in(2));
     batch.codec = draw_codec(trial, route, partition.first);
+    if (trial.rng.one_in(5)) batch.flaw = trial.one_of({Flaw::NO_LATEST_TIME, Flaw::NO_OFFSETS});
     return batch;
 }
 
@@ -192,7 +193,9 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
         stored.base_offset = log.end();
         ModelBatch& kept = log.batches[log.end() + std::ssize(batch.records)] = {
             log.end(), stored_codec(topic, batch.codec)};
-        if (kept.codec == batch.codec && !has_append_time(topic)) kept.sent = encode_batch(batch);
+        if (batch.flaw == Flaw::NO_LATEST_TIME) batch.flaw = Flaw::NONE;
+        if (kept.codec == batch.codec && batch.flaw == Flaw::NONE && !has_append_time(topic))
+            kept.sent = encode_batch(batch);
         if (batch.producer_id >= 0)
             log.last_sequences[batch.producer_id] =
                 batch.base_sequence + static_cast<std::int32_t>(batch.count()) - 1;

@@ -170,9 +170,6 @@ void KafkaTap::allow_limits(const Resources& resources) {
     for (const auto& resource : resources) {
         wire::Manage limits{wire::ManageAction::ALTER, UINT8_MAX};
         for (const auto& setting : resource.settings) {
-            if ((setting.name == "compression.type" && setting.value != "producer") ||
-                setting.value == "LogAppendTime")
-                rewriting_topics_.insert(resource.name);
             if (setting.name == "retention.ms")
                 limits.policy.max_age_ms = retention_limit_of(setting.value);
             if (setting.name == "retention.bytes")
@@ -372,12 +369,8 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
         }
         if (stored->base_offset < 0) return false;
         acked_records_ += each.batch.count();
-        const auto log = log_of(each.topic, each.partition);
-        if (!log) continue;
-        on_batch_ok(ticks, *log, each.batch, stored->base_offset);
-        if (each.batch.needs_correction || rewriting_topics_.contains(each.topic)) continue;
-        tell_kafka(
-            [&](KafkaChecker& checker) { checker.on_verbatim_batch(*log, stored->base_offset); });
+        if (const auto log = log_of(each.topic, each.partition))
+            on_batch_ok(ticks, *log, each.batch, stored->base_offset);
     }
     return true;
 }

@@ -136,7 +136,6 @@ class KafkaTap {
         std::uint64_t since = 0;
     };
     std::map<std::string, TopicName> deleted_topics_;
-    std::set<std::string> rewriting_topics_;  // a setting was sent that changes their batches
     std::uint64_t asked_at_ = 0;  // the tick of the request whose response is being read
     std::uint64_t tick_ = 0;
     std::uint64_t acked_records_ = 0;

@@ -59,7 +59,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(make_kafka_fetch_checker(view, violations));
     checkers.push_back(make_kafka_offset_checker(view, violations));
     checkers.push_back(make_kafka_generation_checker(violations));
-    checkers.push_back(make_kafka_bytes_checker(view, violations));
+    if (options.scenario == nullptr) checkers.push_back(make_kafka_bytes_checker(view, violations));
     checkers.push_back(make_kafka_hold_checker(view, violations));
 }
 

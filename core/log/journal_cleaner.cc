@@ -19,6 +19,12 @@ constexpr DiskSpace UNKNOWN_SPACE{.free_bytes = UINT64_MAX};
 // After a start, which should not compete with the write-back.
 constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
 
+// A log's first write-back also creates its directory and its segment.
+std::uint64_t write_back_syncs(const JournalLink& link) {
+    constexpr std::uint64_t FIRST_SYNC_COUNT = 7;
+    return link.stored().last == Sequence(0) ? FIRST_SYNC_COUNT : 1;
+}
+
 bool has_backlog(const JournalTable& table) {
     return std::ranges::any_of(table.entries(),
                                [](const auto& each) { return !each.second.backlog.empty(); });
@@ -63,10 +69,11 @@ void JournalCleaner::on_appended(JournalLink& link, std::size_t bytes) {
         link.write_segment();
 }
 
-bool JournalCleaner::take_turn(const JournalLink& link) {
+bool JournalCleaner::take_turn(const JournalLink& link, std::uint64_t bytes_per_sync) {
     const MonoTime now = env_.clock.now();
     if (now < pacer_.due_at()) return false;
-    pacer_.on_started(now, link.deferred_bytes());
+    pacer_.on_started(now,
+                      std::max(link.deferred_bytes(), write_back_syncs(link) * bytes_per_sync));
     return true;
 }
 
@@ -160,7 +167,22 @@ JournalLink* JournalCleaner::owing(const Target& target) const {
 // Not while someone waits for the pass, or once it is late.
 bool JournalCleaner::is_paced() const {
     return !is_requested_ && !journal_.has_corrupt_file() && !journal_.file_->is_broken() &&
-           journal_.stats_.live_bytes < journal_.options_.file_bytes * 7 / 4;
+           journal_.stats_.live_bytes < late_bytes();
+}
+
+// Hundreds of small logs have few bytes, but their syncs in a burst would hold up the rounds for as long as the burst lasts.
+std::uint64_t JournalCleaner::price_of_sync() const {
+    constexpr std::size_t HARMLESS_LOG_COUNT = 32;
+    constexpr std::uint64_t SYNCS_PER_FILE = 512;
+    if (pass_->targets.size() <= HARMLESS_LOG_COUNT || !is_paced()) return 0;
+    std::uint64_t sync_count = 1;
+    for (const Target& target : pass_->targets) {
+        if (const JournalLink* link = owing(target)) sync_count += write_back_syncs(*link);
+    }
+    // New appends pay for all of them well before the pass is late.
+    const std::uint64_t room_bytes = (late_bytes() - journal_.stats_.live_bytes) * 2 / 3;
+    return std::min(journal_.options_.file_bytes / SYNCS_PER_FILE,
+                    WriteBackPacer::SPEED_FACTOR * room_bytes / sync_count);
 }
 
 Result<void> JournalCleaner::write_back(Fiber& fiber) {
@@ -169,6 +191,7 @@ Result<void> JournalCleaner::write_back(Fiber& fiber) {
     MonoTime sample_at = env_.clock.now();
     space_ = UNKNOWN_SPACE;
     pass_->lacks_space = false;
+    const std::uint64_t bytes_per_sync = price_of_sync();
     while (next != pass_->targets.end() || !writing.empty()) {
         if (env_.clock.now() >= sample_at) {
             sample_space(fiber);
@@ -181,7 +204,7 @@ Result<void> JournalCleaner::write_back(Fiber& fiber) {
              ++next) {
             const JournalLink* link = owing(*next);
             if (link == nullptr) continue;
-            if (is_paced() && !take_turn(*link)) {
+            if (is_paced() && !take_turn(*link, bytes_per_sync)) {
                 turn_at = pacer_.due_at();
                 break;
             }

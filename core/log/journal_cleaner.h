@@ -52,9 +52,13 @@ class JournalCleaner {
     Result<void> begin_pass(Fiber& fiber);
     // The log, if it is open and has yet to store the target's records.
     JournalLink* owing(const Target& target) const;
+    // A pass is late once the journal holds so much.
+    std::uint64_t late_bytes() const { return journal_.options().file_bytes * 7 / 4; }
     bool is_paced() const;
     // False if the pace does not allow the log's write-back yet.
-    bool take_turn(const JournalLink& link);
+    bool take_turn(const JournalLink& link, std::uint64_t bytes_per_sync = 0);
+    // As how many bytes the pace counts each sync of this pass.
+    std::uint64_t price_of_sync() const;
     Result<void> write_back(Fiber& fiber);
     void sample_space(Fiber& fiber);
     // False if the log owes nothing, or has no room for it.

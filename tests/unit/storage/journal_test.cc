@@ -48,6 +48,25 @@ TEST_F(JournaledLogs, are_in_their_segments_before_a_journal_file_is_freed) {
     EXPECT_EQ(values_of(3), Values{"a"});
 }
 
+TEST_F(JournaledLogs, get_their_first_segments_gradually_when_they_are_many) {
+    log_count = 256;
+    crash_and_recover();
+    run([this](Fiber&) {
+        for (std::size_t log = 0; log < logs.size(); ++log)
+            append(log, "small");
+    });
+    std::ptrdiff_t stored_count = 0;
+    for (int second = 0; second < 15; ++second) {
+        world.run_for(seconds(1));
+        const std::ptrdiff_t before = stored_count;
+        stored_count = std::ranges::count_if(journal->table().entries(), [](const auto& entry) {
+            return entry.second.progress.stored.last == last_of(1);
+        });
+        EXPECT_LE(stored_count - before, 40);
+    }
+    EXPECT_EQ(stored_count, log_count);
+}
+
 TEST_F(JournaledLogs, do_not_get_truncated_records_back) {
     for (const char* value : {"a", "b", "c"})
         append_and_commit(0, value);

@@ -49,7 +49,7 @@ class JournaledLogs : public ::testing::Test {
     void open_logs(Fiber& fiber) {
         journal->enable();
         log_options.journal = journal.get();
-        for (std::uint16_t i = 0; i < LOG_COUNT; ++i) {
+        for (std::uint16_t i = 0; i < log_count; ++i) {
             log_options.key = {TopicId(1), PartitionIndex(i)};
             const std::string name = "1/" + std::to_string(i);
             logs.push_back(PartitionLog::open(fiber, *env, "topics/" + name, name, log_options,
@@ -126,7 +126,8 @@ class JournaledLogs : public ::testing::Test {
     sim::HeapStackPool stacks;
     sim::SimWorld world{1, stacks};
     sim::SimNode& node = world.add_node("node");
-    std::uint64_t reserve_bytes = 0;  // from the next recovery on
+    std::uint64_t reserve_bytes = 0;      // from the next recovery on
+    std::uint16_t log_count = LOG_COUNT;  // likewise
     std::optional<ReservingDisk> reserving;
     std::optional<Env> env{node.env()};
     JournalOptions journal_options;

@@ -24,6 +24,7 @@ HOST = "127.0.0.1"
 # Below the ports that the kernel gives to clients, which could otherwise take one before its node has started.
 PORTS = range(10_000, 32_000)
 START_SECONDS_MAX = 180
+RESTARTS_MAX = 4
 STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
 PR_SET_PDEATHSIG = 1
 # What Kafka's own start scripts set.
@@ -109,6 +110,12 @@ class Cluster:
                 command, cwd=self.directory, env=env, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
                 preexec_fn=prepare_node_process))  # noqa: PLW1509 (the script has one thread)
 
+    def kill(self) -> None:
+        with uninterrupted():
+            while self.processes:
+                self.processes[-1].kill()
+                self.processes.pop().wait()
+
     def check_alive(self) -> None:
         for node, process in enumerate(self.processes):
             if process.poll() is not None:
@@ -147,14 +154,15 @@ class Peer:
             raise Failed("\n".join([str(failure), *logs])) from failure
         finally:
             with uninterrupted():
-                for process in cluster.processes:
-                    process.kill()
-                    process.wait()
+                cluster.kill()
                 shutil.rmtree(cluster.directory)
 
 
 def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
-    def start(cluster: Cluster) -> None:
+    def has_led(cluster: Cluster, node: int) -> bool:
+        return " leader leader_epoch=" in cluster.log(node)
+
+    def start_nodes(cluster: Cluster) -> None:
         key = secrets.token_hex(32)
         tls = {"tls_cert_file": str(cluster.certificate), "tls_key_file": str(cluster.key),
                **{f"tls_{port}": "off" for port in ("client", "ws", "admin", "peer")}}
@@ -169,8 +177,19 @@ def mortarmq(name: str, program: Path, serves_kafka: bool = False) -> Peer:
                 **({"listen_kafka": cluster.kafka[node]} if serves_kafka else {}), **(tls if cluster.has_tls else {}),
                 "peers": [{"node_id": other, "addr": address} for other, address in enumerate(cluster.peers)]})))
         cluster.wait_for_each("become healthy", lambda node: is_healthy(cluster.admins[node]))
-        # Any other leader hands over to node 0 after 30 s, which would end a run.
-        cluster.wait_for_each("become the leader", lambda node: node != 0 or " leader leader_epoch=" in cluster.log(node))
+        cluster.wait_for_each("find a leader", lambda _: any(has_led(cluster, node) for node in range(NODES)))
+
+    def start(cluster: Cluster) -> None:
+        # Any other leader hands over to node 0 after 30 s, which would end a run. A new cluster is faster than that.
+        start_nodes(cluster)
+        for _ in range(RESTARTS_MAX):
+            if has_led(cluster, 0):
+                return
+            cluster.kill()
+            for node in range(NODES):
+                shutil.rmtree(cluster.data(node))
+            start_nodes(cluster)
+        cluster.wait_for_each("become the leader", lambda _: has_led(cluster, 0))
 
     version = call(program, "--version").strip() + (" with its Kafka listener" if serves_kafka else "")
     return Peer(name, "mortarmq", f"{version}; synced on a majority", start)

@@ -117,6 +117,8 @@ std::vector<Row> load_rows() {
          from_to(25, 60)},
         {LOAD, "burst", "", "messages that a producer publishes at once", 1, 1024,
          one_of({1, 4, 16, 64})},
+        {LOAD, "gathered_writes", "", "1 = the PUBs of a burst arrive together", 0, 1,
+         one_of({0, 1, 1, 1})},
         {LOAD, "bursts_max", "", "bursts of a producer, then it is done; 0 = until the faults end",
          0, 1000000, always(0)},
         {LOAD, "value_bytes_max", "bytes", "largest value", 0, 1048576,
@@ -229,13 +231,13 @@ std::vector<Row> consumer_rows() {
     };
 }
 
-// One run in 12 starts in an older format.
+// One run in 16 starts in an older format.
 Draw format_draw() {
     Draw draw =
         one_of({FORMAT_STAYS_1, FORMAT_STARTS_AT_2, FORMAT_STARTS_AT_3, FORMAT_RAISED_FROM_1_TO_4,
                 FORMAT_RAISED_FROM_2_TO_4, FORMAT_RAISED_FROM_3_TO_4, FORMAT_RAISED_FROM_3_TO_4,
                 FORMAT_RAISED_FROM_3_TO_4});
-    draw.values.resize(12 * draw.values.size(), FORMAT_STARTS_AT_4);
+    draw.values.resize(16 * draw.values.size(), FORMAT_STARTS_AT_4);
     return draw;
 }
 
@@ -352,6 +354,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 7) pins.try_emplace("saturation", 0);
     if (version->second <= 7) pins.try_emplace("kafka_model", 0);
     if (version->second <= 7) pins.try_emplace("kafka_batches", 0);
+    if (version->second <= 7) pins.try_emplace("gathered_writes", 0);
 }
 
 // Null unless the pins select a version in which the parameter had fewer values.

@@ -475,6 +475,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "checker: a dead letter has a long topic id", "its envelope is of version 2"},
 
         // Faults and clients reach the inside of stored batches.
+        {BOTH, "publish: messages share a record", "they came in one read"},
+        {NONE, "format: a peer's batch waits for the conversion", "the directory is raised first"},
         {BOTH, "batch checker: retention stops inside a batch", "the disk keeps all of it"},
         {BOTH, "batch checker: a READ starts inside a batch", "earlier messages are left out"},
         {BOTH, "batch checker: a SEEK goes inside a batch", "earlier messages are not delivered"},

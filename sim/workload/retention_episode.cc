@@ -8,6 +8,7 @@
 #include "sim/base/format_plan.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/episodes.h"
+#include "sim/workload/gathering_net.h"
 
 namespace mortar::sim {
 namespace {
@@ -131,7 +132,8 @@ class RetentionEpisode final : public Episode {
     Result<void> publish(Fiber& fiber, std::uint64_t count) {
         client::ProducerOptions options;
         options.delivery_timeout = patience();
-        producer_ = std::make_unique<client::Producer>(env_, link_options(), options);
+        producer_ = std::make_unique<client::Producer>(net_.attach(node_, state_.params),
+                                                       link_options(), options);
         producer_->start();
         for (std::uint64_t i = 0; i < count; ++i) {
             std::string value = next_value();
@@ -187,6 +189,7 @@ class RetentionEpisode final : public Episode {
     std::uint64_t round_ = 0;
     std::string source_;
     RemovalChecker::Expectation expected_;
+    GatheringNet net_;
     std::unique_ptr<client::Link> link_;
     std::unique_ptr<client::Producer> producer_;
     std::unique_ptr<client::Consumer> consumer_;

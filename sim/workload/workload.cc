@@ -214,7 +214,8 @@ void Workload::run_producer(Fiber& fiber, ProducerApp& app) {
     HeaderSource headers(params_, env.rng.stream("app.headers"));
     client::LinkOptions link = link_options("producer");
     link.wire_version = headers.wire_version();
-    app.producer = std::make_unique<client::Producer>(client::client_env(env), link, options);
+    app.producer =
+        std::make_unique<client::Producer>(app.net.attach(*app.node, params_), link, options);
     client::Producer& producer = *app.producer;
     producer.start();
 
@@ -292,8 +293,9 @@ void Workload::run_churn(Fiber& fiber, ChurnApp& app) {
 // Publishes, perhaps consumes, and deletes the topic under their hands.
 void Workload::use_topic(Fiber& fiber, ChurnApp& app, Rng& rng, const std::string& topic) {
     Env env = app.node->env();
-    app.producer = std::make_unique<client::Producer>(
-        client::client_env(env), link_options("churn.producer"), client::ProducerOptions{});
+    app.producer = std::make_unique<client::Producer>(app.net.attach(*app.node, params_),
+                                                      link_options("churn.producer"),
+                                                      client::ProducerOptions{});
     app.producer->start();
     publish_some(fiber, app, rng, topic);
     // For a while the topic has acknowledged records, and its creation may be the last metadata record.

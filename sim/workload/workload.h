@@ -16,6 +16,7 @@
 #include "io-sim/node.h"
 #include "sim/base/checker.h"
 #include "sim/base/params.h"
+#include "sim/workload/gathering_net.h"
 
 namespace mortar::sim {
 
@@ -70,6 +71,7 @@ class Workload {
   private:
     struct ProducerApp {
         SimNode* node = nullptr;
+        GatheringNet net;
         std::uint64_t index = 0;
         std::unique_ptr<client::Producer> producer;
         // An earlier copy of the refused PUB may still be stored once the format is raised, so the outcome of those behind it is unknown.
@@ -86,6 +88,7 @@ class Workload {
 
     struct ChurnApp {
         SimNode* node = nullptr;
+        GatheringNet net;
         std::unique_ptr<client::Link> link;
         std::unique_ptr<client::Producer> producer;
         std::unique_ptr<client::Consumer> consumer;

@@ -29,8 +29,13 @@ records_until_healed() {
         sleep 0.02
     done
 }
-records_until_healed | tee sent | "${client[@]}" -P -t orders -K : -X enable.idempotence=true 2>kcat.err || fail "the producer"
+records_until_healed | tee sent | "${client[@]}" -P -t orders -p 0 -K : -X enable.idempotence=true 2>kcat.err || fail "the producer"
 [ -s sent ] || fail "nothing was sent"
+# The checkers decompress these, and know how native clients see a long key and a header without a value.
+for codec in gzip snappy lz4 zstd; do
+    printf "%0300d:$codec\n" {1..20} | tee -a sent |
+        "${client[@]}" -P -t orders -p 0 -K : -z "$codec" -H bare -X enable.idempotence=true 2>>kcat.err || fail "the $codec producer"
+done
 "${client[@]}" -G readers -X auto.offset.reset=earliest -e -f '%k:%s\n' orders >received 2>>kcat.err || fail "the consumer"
 cmp sent received || fail "the group got other records"
 

@@ -14,6 +14,8 @@ namespace {
 
 // A waiting READ polls, because it may watch a thousand partitions and must also notice the end of the term.
 constexpr Duration READ_POLL_INTERVAL = milliseconds(10);
+// Gaps do not fill a result, and a long series of them must not outlast the request.
+constexpr std::size_t READ_GAPS_IN_A_ROW_MAX = 64;
 // Read and copied before others get their turn.
 constexpr std::uint64_t READ_STEP_BYTES = 128u << 10;
 // How much of a partition a search for its last messages reads to find gaps. Beyond that it counts sequences.
@@ -160,6 +162,7 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
     const std::size_t bytes_max = request.bytes_max;
     const std::size_t count_before = result.count();
     MORTAR_ASSERT(count_before < count_max);
+    std::size_t gaps_in_a_row = 0;
     while (position.sequence <= MORTAR_TRY(view_.range_at(request.topic_id, position)).last) {
         const Result<Messages> read =
             read_messages(fiber, request.topic_id, position, count_max - result.count(),
@@ -178,6 +181,8 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
             if (result.count() == count_max || bytes >= bytes_max) return false;
         }
         position.sequence = read->next;
+        gaps_in_a_row = read->is_gap() ? gaps_in_a_row + 1 : 0;
+        if (gaps_in_a_row == READ_GAPS_IN_A_ROW_MAX) return false;
         env_.scheduler.yield(fiber);
     }
     return true;

@@ -29,6 +29,13 @@ std::uint32_t low_half(Sequence sequence) {
     return static_cast<std::uint32_t>(sequence.value);
 }
 
+// If an end of the range has no container, CRoaring 0.2 looks at the next container in its place.
+bool has_all_bits(const roaring_bitmap_t* bitmap, std::uint64_t first, std::uint64_t end) {
+    return roaring_bitmap_contains(bitmap, static_cast<std::uint32_t>(first)) &&
+           roaring_bitmap_contains(bitmap, static_cast<std::uint32_t>(end - 1)) &&
+           roaring_bitmap_contains_range(bitmap, first, end);
+}
+
 // The last value of the run of set bits that begins at first.
 // Its cost grows with the logarithm of the run, not with the bitmap.
 std::uint32_t run_end(const roaring_bitmap_t* bitmap, std::uint32_t first) {
@@ -36,8 +43,7 @@ std::uint32_t run_end(const roaring_bitmap_t* bitmap, std::uint32_t first) {
     std::uint64_t end = std::uint64_t{first} + 1;
     bool is_growing = true;
     for (std::uint64_t step = 1; step > 0;) {
-        const bool goes_on =
-            end + step <= end_max && roaring_bitmap_contains_range(bitmap, end, end + step);
+        const bool goes_on = end + step <= end_max && has_all_bits(bitmap, end, end + step);
         if (goes_on) end += step;
         is_growing = is_growing && goes_on;
         step = is_growing ? step * 2 : step / 2;

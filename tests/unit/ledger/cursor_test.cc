@@ -15,6 +15,15 @@ ByteVector bytes_of(const SettledSet& set) {
     return bytes;
 }
 
+TEST(SettledSet, the_floor_stops_before_65536_unsettled_messages) {
+    SettledSet set;
+    set.add(Sequence(0x20000), 0x10000);
+    set.add(Sequence(1), 0x8001);
+    set.add(Sequence(0x8002), 0x7ffe);
+    EXPECT_EQ(set.ack_floor(), Sequence(0xffff));
+    EXPECT_EQ(set.count_above_floor(), 0x10000U);
+}
+
 TEST(SettledSet, agrees_with_a_plain_set) {
     for (const std::uint64_t start :
          {std::uint64_t{0}, (std::uint64_t{1} << 32) - 150, std::uint64_t{1} << 40}) {

@@ -191,3 +191,13 @@ class [[nodiscard]] Result<void> {
             return std::move(mortar_result_).error(); \
         std::move(mortar_result_).value();            \
     })
+
+// Clang's analyzer believes that the return destroys the variable that is being initialized, so it follows only the success.
+#ifdef __clang_analyzer__
+#undef MORTAR_TRY
+#define MORTAR_TRY(expression)              \
+    __extension__({                         \
+        auto mortar_result_ = (expression); \
+        std::move(mortar_result_).value();  \
+    })
+#endif

@@ -66,8 +66,8 @@ def disk_bytes(broker):
     return total
 
 
-def wait_until_freed(broker, limit):
-    wait_until(lambda: disk_bytes(broker) <= limit and topic(broker)["size_bytes"] <= limit, "disk space is freed")
+def wait_until_freed(broker, limit, file_overhead=0):
+    wait_until(lambda: disk_bytes(broker) <= limit + file_overhead and topic(broker)["size_bytes"] <= limit, "disk space is freed")
 
 
 def fill(broker):
@@ -134,7 +134,8 @@ def size_limit(broker):
     expect(topic(broker)["removed"], removed)
     produce(broker)
     wait_until(lambda: topic(broker)["removed"] > COUNT, "the limit holds after a restart")
-    wait_until_freed(broker, 2 * MIB)
+    # Eight segments may fill the limit, which does not count the padding, end mark and index of each.
+    wait_until_freed(broker, 2 * MIB, file_overhead=64 << 10)
 
 
 def age_limit(broker):

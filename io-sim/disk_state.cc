@@ -324,6 +324,8 @@ void DiskState::truncate(InodeNumber number, std::uint64_t size_bytes) {
     }
     file.cached.truncate(size_bytes);
     file.size_dirty = file.size_dirty || size_bytes != old_size;
+    // Corruption can shorten a file whose removal is not durable yet. Its space is free already.
+    if (!file.is_named && file.open_count == 0) return;
     used_bytes_ += size_bytes;
     used_bytes_ -= old_size;
 }

@@ -123,5 +123,5 @@ machine_down() {
 
 # on NAME SCRIPT: as root there, in its home; ends at the first command that fails.
 on() {
-    nsenter -t "${machine_pid[$1]}" -m -n -u env HOME=/root bash -eu -c "cd; $2"
+    nsenter -t "${machine_pid[$1]}" -m -n -u env HOME=/root PATH="/usr/local/bin:$PATH" bash -eu -c "cd; $2"
 }

@@ -68,8 +68,10 @@ class Records(ConfluentCase):
         keys = [b"k" * size for size in (255, 256, 65_535, 65_536, 1)]
         self.produce("t", [{"key": key, "value": b"%d" % len(key)} for key in keys])
         self.assertEqual([message.key() for message in self.read("t", len(keys))], keys)
-        for options in ([], ["--group", "native", "--count", len(keys)]):
-            self.assertEqual(self.cluster.cli("consume", "t", *options), "255\n256\n65535\n65536\n1\n")
+        # A native frame has 16 bits for the length of a long key.
+        self.assertEqual(self.cluster.cli("consume", "t", code=4, says="seek to sequence 5"), "255\n256\n65535\n")
+        self.assertEqual(self.cluster.cli("consume", "t", "--partition", 0, "--from", 5), "1\n")
+        self.assertEqual(self.cluster.cli("consume", "t", "--group", "native", "--count", 3), "255\n256\n65535\n")
 
     def test_a_record_larger_than_the_fetch_limits_is_returned(self):
         values = [b"a", bytes(range(256)) * 3500, b"b"]

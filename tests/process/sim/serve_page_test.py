@@ -84,7 +84,8 @@ class Timeline(unittest.TestCase):
             f"{MARKUP}, partition 1, sequence 1; 1 stored again with the same key and value, from partition 1, sequence 2",
             "events, partition 0, offsets 2 to 4"])
         self.assertRegex(page.texts("#followed")[0], "sends PUB.*after the client has left.*commits the duplicate")
-        for item, step in ("#unacknowledged li:last-child", "stores it"), ("#redelivered li", "attempt 2"), ("#lost-commits li", "Fault: kill"):
+        for item, step in (("#unacknowledged li:last-child", "sends Kafka Produce to broker, which never responds"),
+                           ("#redelivered li", "attempt 2"), ("#lost-commits li", "Fault: kill")):
             page.evaluate(f"document.querySelector('{item}').click()")
             self.assertIn(step, page.texts("#followed")[0])
             self.assertTrue(page.evaluate("view.from < path.finding.at && path.finding.at < view.from + view.span"), item)

@@ -2,6 +2,7 @@
 // Shape:  u32 record_len (= 52 + key + value, itself excluded), u32 crc32c of all after it, then the fields of
 //         contract 7 in order; fixed part 56 bytes with record_len and crc, then key and value.
 //         In storage format 2, extensions may follow the value and count in record_len (docs/file-formats.md).
+//         In storage format 4, a batch or a gap stores its span in place of the key.
 // Units:  *_bytes in bytes; sequences count from 1.
 // Owns:   nothing: a Record borrows the bytes that it was parsed from.
 // Errors: parse_record: TORN_TAIL (fewer bytes than record_len says, or record_len 0), CHECKSUM_MISMATCH (all else:

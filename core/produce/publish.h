@@ -2,7 +2,7 @@
 // Shape:    admit, ask the producer window, append, wait for commit_seq without a fiber: a commit
 //           completes all that it covers, in order. One fiber fails what is overdue,
 //           another samples disk space. One object a term of this node as leader.
-// Owns:     admission, and the requests that wait.
+// Owns:     admission, the open batches, and the requests that wait.
 // Errors:   through the completion: what Admission and the term say; SEQ_GAP, SEQ_EXPIRED; READ_ONLY_DEGRADED
 //           when the flush took too long or the log failed meanwhile (the record may still be
 //           committed: the idempotent retry gets its sequence); PRODUCER_EPOCH_STALE when the term

@@ -2,7 +2,7 @@
 // Owns:      a cache of decoded messages, for one term. A result never borrows from it, so a slow consumer holds only what it got.
 // Errors:    those of Partition::read; LOG_CLOSED if the partition was removed or reopened meanwhile; INTERNAL for a batch that
 //            passes its checksum and cannot be decoded; OVERSIZED_MESSAGE, only if it is the first message of the result.
-// Suspends:  what takes Fiber&, for the disk and between the steps of decompression.
+// Suspends:  what takes Fiber&, for the disk, for decoder memory, and between the steps of decompression.
 #pragma once
 
 #include <functional>

@@ -57,6 +57,12 @@ struct Features {
     bool packed_windows = format >= 4;
     // The first topic after a restore skips an unpredictable number of ids (Catalog::leave_id_gap).
     bool id_gaps = format >= 4;
+    // A topic may keep only the last message of each key (core/compact).
+    bool compaction = format >= 4;
+    // Kafka's transactional batches and their markers.
+    bool transactions = format >= 4;
+    // A topic may be filled from another cluster, at the same offsets.
+    bool imports = format >= 4;
 };
 
 }  // namespace mortar

@@ -18,6 +18,7 @@
 #include <string>
 
 #include "core/admin/stats.h"
+#include "core/compact/compaction_options.h"
 #include "core/deliver/delivery.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
@@ -73,6 +74,7 @@ struct BrokerOptions {
     // For browsers: on the admin port, and on listen_ws. They must outlive the broker.
     StaticFiles console_scripts = {};
     std::string_view client_script = {};
+    CompactionOptions compaction{};
 };
 
 struct BrokerParts;

@@ -5,6 +5,7 @@
 #include <sodium/crypto_auth_hmacsha512.h>
 #include <sodium/crypto_hash_sha256.h>
 #include <sodium/crypto_hash_sha512.h>
+#include <sodium/crypto_shorthash_siphash24.h>
 #include <sodium/utils.h>
 
 #include <algorithm>
@@ -65,6 +66,16 @@ Sha256Digest keyed_hash(const SecretKey& key, ByteSpan bytes) {
                            reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(),
                            reinterpret_cast<const unsigned char*>(key.data()));
     return digest;
+}
+
+Hash128 siphash128(const Hash128& key, ByteSpan bytes) {
+    static_assert(sizeof(Hash128) == crypto_shorthash_siphashx24_KEYBYTES);
+    static_assert(sizeof(Hash128) == crypto_shorthash_siphashx24_BYTES);
+    Hash128 hash;
+    if (bytes.empty()) bytes = as_byte_span("");  // the library takes no null pointer
+    crypto_shorthash_siphashx24(reinterpret_cast<unsigned char*>(hash.data()), input_of(bytes),
+                                bytes.size(), reinterpret_cast<const unsigned char*>(key.data()));
+    return hash;
 }
 
 bool equal_constant_time(const Sha256Digest& a, const Sha256Digest& b) {

@@ -22,6 +22,9 @@ std::uint32_t crc32c(ByteSpan bytes, std::uint32_t crc = 0);
 Sha256Digest sha256(ByteSpan bytes);
 // HMAC-SHA256.
 Sha256Digest keyed_hash(const SecretKey& key, ByteSpan bytes);
+// SipHash-2-4 with a result of 128 bits.
+using Hash128 = std::array<std::uint32_t, 4>;
+Hash128 siphash128(const Hash128& key, ByteSpan bytes);
 bool equal_constant_time(const Sha256Digest& a, const Sha256Digest& b);
 std::string to_hex(ByteSpan bytes);
 // False when text is not exactly two lower or upper case hex digits for each byte of into.

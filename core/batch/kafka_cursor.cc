@@ -1,6 +1,7 @@
 #include "core/batch/kafka_cursor.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/varint.h"
 
@@ -95,21 +96,34 @@ Result<bool> BatchCursor::next(Yielder& yielder) {
 Result<Message> BatchCursor::read(Yielder& yielder) {
     if (error_) return *error_;
     MORTAR_ASSERT(message_end_ - position() == body_bytes_);
-    ByteSpan body(at_, std::min(body_bytes_, piece_bytes()));
-    if (body.size() == body_bytes_) {
-        at_ += body_bytes_;
-    } else {
-        body_.clear();
-        body_.reserve(body_bytes_);
-        while (body_.size() < body_bytes_)
-            ByteWriter(body_).bytes(MORTAR_TRY(read_piece(yielder)));
-        body = body_;
-    }
+    const ByteSpan body = MORTAR_TRY(read_bytes(yielder, body_bytes_));
     Message message{.timestamp_unix_ms = timestamp_unix_ms_,
                     .has_append_time = batch_.has_append_time};
     if (decode_body(body, message)) return message;
     fail(malformed_message());
     return *error_;
+}
+
+Result<std::int64_t> BatchCursor::read_length(Yielder& yielder) {
+    const std::int64_t length = read_number(yielder);
+    if (position() + static_cast<std::uint64_t>(std::max<std::int64_t>(length, 0)) > message_end_)
+        fail(malformed_message());
+    if (error_) return *error_;
+    return length;
+}
+
+Result<ByteSpan> BatchCursor::read_bytes(Yielder& yielder, std::size_t count) {
+    if (error_) return *error_;
+    if (count <= piece_bytes()) return ByteSpan(std::exchange(at_, at_ + count), count);
+    body_.clear();
+    body_.reserve(count);
+    while (body_.size() < count) {
+        if (at_ == end_ && !fetch_more(yielder)) return *error_;
+        const ByteSpan piece(at_, std::min(count - body_.size(), piece_bytes()));
+        ByteWriter(body_).bytes(piece);
+        at_ += piece.size();
+    }
+    return ByteSpan(body_);
 }
 
 Result<ByteSpan> BatchCursor::read_piece(Yielder& yielder) {

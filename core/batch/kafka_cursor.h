@@ -29,11 +29,14 @@ class BatchCursor {
     // The same with the fields before them, as its length field says.
     std::size_t message_bytes() const { return message_bytes_; }
 
-    // The body of a message can be consumed once, in one of three ways.
+    // The body of a message can be consumed once, in one of four ways.
     // The result is valid until the next call; if the batch is uncompressed, for as long as its bytes.
     Result<Message> read(Yielder& yielder);
     // The next piece of the encoded body, or nothing at its end.
     Result<ByteSpan> read_piece(Yielder& yielder);
+    // Field by field: the length of the key or value, which is negative for null, and then its bytes in parts of any size.
+    Result<std::int64_t> read_length(Yielder& yielder);
+    Result<ByteSpan> read_bytes(Yielder& yielder, std::size_t count);
     // Validates the body without holding it.
     Result<void> check(Yielder& yielder);
 

@@ -25,6 +25,10 @@ class BatchRewriter {
         }
         while (MORTAR_TRY(cursor_.next(yielder))) {
             if (cursor_.offset_delta() < rewrite_.first_offset_delta) continue;
+            if (rewrite_.kept != nullptr) {
+                if (!(*rewrite_.kept)[cursor_.index()]) continue;
+                head_.last_offset_delta = cursor_.offset_delta();
+            }
             if (!MORTAR_TRY(copy_message(yielder))) return false;
         }
         if (compressor_ != nullptr) {

@@ -12,6 +12,8 @@ struct Rewrite {
     std::uint32_t first_offset_delta = 0;
     bool renumbers = false;            // the offset deltas become 0, 1, 2 and so on
     std::size_t bytes_max = SIZE_MAX;  // of the result
+    // If given, whether each message stays. The batch then ends with the last one that does.
+    const std::vector<bool>* kept = nullptr;
 };
 
 // The output can pass bytes_max by so much before that is noticed.

@@ -1,0 +1,20 @@
+// The sizes and times of compaction. The simulator makes them small to reach what is rare.
+#pragma once
+
+#include <cstdint>
+
+#include "core/env/clock.h"
+
+namespace mortar {
+
+struct CompactionOptions {
+    std::uint64_t key_map_bytes = 0;  // about 24 for each key; 0: as configured
+    std::uint64_t chunk_bytes =
+        128U << 10;  // at most this default; a larger record gets a chunk of its own
+    std::uint64_t step_bytes = 32U << 20;  // copied between two switches
+    std::uint64_t dirty_bytes_min = 1U << 20;
+    Duration grace = seconds(30);  // the age below which messages stay, unless the topic lowers it
+    Duration interval = seconds(1);  // between two checks of a partition
+};
+
+}  // namespace mortar

@@ -5,6 +5,7 @@
 // Source:   design 6 (checkers 1-16).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -18,12 +19,14 @@
 
 #include "core/base/alarm.h"
 #include "core/base/ids.h"
+#include "core/base/topic_settings.h"
 #include "core/deliver/delivery.h"
 #include "core/env/clock.h"
 #include "core/peer/peer_codec.h"
 #include "core/session/declare.h"
 #include "core/session/query.h"
 #include "core/wire/admin_ops.h"
+#include "core/wire/headers.h"
 #include "core/wire/messages.h"
 #include "sim/base/corruptions.h"
 #include "sim/image/durable_logs.h"
@@ -77,7 +80,9 @@ struct SeenProperties {
     bool operator==(const SeenProperties&) const = default;
 };
 inline SeenProperties seen_properties(const wire::Properties& properties) {
-    const ByteSpan headers = properties.headers;
+    ByteSpan headers = properties.headers;
+    if (as_string_view(headers).starts_with(wire::TOMBSTONE_MARK))
+        headers = headers.subspan(wire::TOMBSTONE_MARK.size());
     return {properties.timestamp_unix_ms,
             headers.empty() ? 0 : payload_digest(nullptr, 0, headers.data(), headers.size())};
 }
@@ -198,6 +203,23 @@ struct ReplicaLog {
     const std::map<std::uint64_t, SeenRecord>* records = nullptr;
 };
 
+inline constexpr std::string_view COMPANION_NAME_START = "$compacted.";
+
+// A committed step of compaction, as the catalog shows it.
+struct CompactionSwitch {
+    PartitionKey log;
+    PartitionKey companion;
+    Sequence last_chunk;  // of the companion
+    Sequence through;     // the main log is no longer read up to here
+    Sequence trimmed;     // by retention
+    MonoTime not_before;  // no broker had applied it then
+};
+
+// The `clock` nemesis makes no clock faster than this.
+inline Duration on_fastest_clock(Duration duration) {
+    return duration * 105 / 100;
+}
+
 class KafkaChecker;
 
 class Checker {
@@ -275,6 +297,10 @@ class Checker {
                                    Sequence /*through*/) {}
     // A broker is about to remove them from its disk.
     virtual void on_log_trimmed(std::size_t /*broker*/, PartitionKey, Sequence /*through*/) {}
+    // After any mutation, for each topic that has settings or a companion.
+    virtual void on_topic_settings(TopicId, const TopicSettings&, TopicId /*companion*/) {}
+    // Before the trims of the same mutation.
+    virtual void on_compacted(const CompactionSwitch&) {}
     // A broker that was down starts with an empty disk.
     virtual void on_disk_replaced(std::size_t /*broker*/) {}
     // All brokers that are up, at one moment.
@@ -303,6 +329,9 @@ class Checker {
     Violations& violations_;
     std::uint64_t checks_ = 0;
 };
+
+// Native readers see what Kafka's read_committed does.
+enum class ReadIsolation : std::uint8_t { UNCOMMITTED, COMMITTED };
 
 // What the checkers may ask of the world.
 struct WorldView {
@@ -333,6 +362,40 @@ struct WorldView {
     std::function<bool(std::size_t broker)> is_stopping = [](std::size_t) { return false; };
     // Brokers that have crashed since their last clean shutdown.
     std::set<std::size_t> crashed = {};
+    // The last sequence whose move to the companion is committed. Views of a log still show all that was ever in it.
+    std::function<Sequence(PartitionKey)> compacted_through = [](PartitionKey) {
+        return Sequence(0);
+    };
+    // The first sequence from `first` through `last` that a reader must not pass over. It may pass those that never had a message,
+    // markers, what compaction has removed by now, and at COMMITTED, aborted messages. Retention is not considered.
+    std::function<std::optional<Sequence>(PartitionKey, Sequence first, Sequence last,
+                                          ReadIsolation)>
+        first_message = [](PartitionKey, Sequence first, Sequence last, ReadIsolation) {
+            return first <= last ? std::optional(first) : std::nullopt;
+        };
+    // The first message of the oldest transaction that has no marker up to `through`, which must be committed.
+    std::function<std::optional<Sequence>(PartitionKey, Sequence through)> first_unstable =
+        [](PartitionKey, Sequence) { return std::optional<Sequence>(); };
+    // Topics that were filled by an import, so that some sequences may have no message.
+    std::set<TopicId> imported = {};
+
+    // The last record that may leave this log's files.
+    Sequence freed_through(PartitionKey log) const {
+        return std::max(trimmed_through(log), compacted_through(log));
+    }
+    // To a native reader.
+    bool is_gap(PartitionKey log, std::uint64_t first, std::uint64_t last) const {
+        return !first_message(log, Sequence(first), Sequence(last), ReadIsolation::COMMITTED);
+    }
+    bool is_gap(PartitionKey log, std::uint64_t sequence) const {
+        return is_gap(log, sequence, sequence);
+    }
+    // The first sequence from `first` on that is no gap, but at most `end`.
+    std::uint64_t pass_gap(PartitionKey log, std::uint64_t first, std::uint64_t end) const {
+        return first_message(log, Sequence(first), Sequence(end - 1), ReadIsolation::COMMITTED)
+            .value_or(Sequence(end))
+            .value;
+    }
 
     // The disk that a broker had before it became blank; null unless it still is.
     const ReplacedDisk* disk_before_blank(std::size_t broker) const {

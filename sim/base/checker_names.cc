@@ -95,6 +95,11 @@ const std::vector<CheckerInfo>& checker_list() {
         {HANDLER_PROTOCOL_CHECKER, "handler-protocol",
          "with --handler: the command responds to each message, correctly and in time"},
         {USER_CHECK_CHECKER, "user-check", "with --check: the command exits with status 0"},
+        {110, "sound-compaction",
+         "compaction alters and revives nothing, and removes only what is obsolete and old enough"},
+        {111, "durable-switch", "a source is given up only after its replacement is on a majority"},
+        {112, "compacted-table",
+         "a scan folds to the acknowledged table, and an idle topic shrinks to its live messages"},
     };
     return CHECKERS;
 }

@@ -503,6 +503,10 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
         {BOTH, "kafka checker: a stale generation commits", "it must be refused"},
 
+        {BOTH, "compaction checker: a tombstone expires", "its key's earlier values must be gone"},
+        {BOTH, "compaction checker: an aborted message is removed", "it supersedes nothing"},
+        {BOTH, "compaction checker: a backup holds a chunk", "it stands for a part of its source"},
+
         // Wire version 2.
         {BOTH, "seek: a group is moved", "committed, and not answered yet: a moment for an ambush"},
         {NONE, "seek: its leader or its group is gone before the response",

@@ -6,6 +6,7 @@
 
 #include "sim/base/archive_source.h"
 #include "sim/checkers/subjects.h"
+#include "sim/image/seen_chunk.h"
 
 namespace mortar::sim {
 
@@ -82,10 +83,38 @@ Result<void> BackupChecker::add_records(Restored& restored, const Catalog& catal
                              parsed->head.sequence <=
                                  topic->retention.trimmed_through(log.partition.value).value,
                          "batch checker: a backup starts inside a batch");
-        for (const SeenRecord& message : parsed->messages())
-            restored.digests[{log, Sequence(message.sequence)}] = message.digest;
+        if (topic == nullptr) continue;
+        if (const Topic* source = catalog.find_topic(topic->companion_of))
+            MORTAR_TRY(add_chunk(restored, *source, log.partition, parsed->head));
+        for (const SeenRecord& message : parsed->messages()) {
+            if (message.sequence > topic->compaction.log_through(log.partition.value).value)
+                restored.digests[{log, Sequence(message.sequence)}] = message.digest;
+        }
     }
     return {};
+}
+
+Result<void> BackupChecker::add_chunk(Restored& restored, const Topic& source,
+                                      PartitionIndex partition, const SeenRecord& record) {
+    if (record.sequence > source.compaction.of(partition.value).pass_last.value) return {};
+    const std::optional<SeenChunk> chunk = parse_chunk(record);
+    if (!chunk) return make_error(ErrorCode::MALFORMED_PAYLOAD, "an archive has a malformed chunk");
+    MORTAR_SOMETIMES(true, "compaction checker: a backup holds a chunk");
+    const PartitionKey log{source.topic_id, partition};
+    restored.chunks[log].emplace_back(chunk->first, chunk->last);
+    for (const SeenRecord& message : chunk->survivors)
+        restored.digests[{log, Sequence(message.sequence)}] = message.digest;
+    return {};
+}
+
+// Checker 110 has judged what that chunk leaves out.
+bool BackupChecker::is_compacted_away(const Restored& restored, const Published& message) const {
+    const auto chunks = restored.chunks.find(message.log);
+    const auto covers = [&message](const auto& range) {
+        return range.first <= message.sequence && message.sequence <= range.second;
+    };
+    return chunks != restored.chunks.end() && std::ranges::any_of(chunks->second, covers) &&
+           world_.is_gap(message.log, message.sequence.value);
 }
 
 void BackupChecker::judge_messages(const Catalog& catalog, const Restored& restored) {
@@ -98,7 +127,8 @@ void BackupChecker::judge_messages(const Catalog& catalog, const Restored& resto
                       world_.may_be_deleted(message.log.topic_id)
                 : message.sequence <=
                           topic->retention.trimmed_through(message.log.partition.value) ||
-                      (found != restored.digests.end() && found->second == message.digest);
+                      (found != restored.digests.end() && found->second == message.digest) ||
+                      is_compacted_away(restored, message);
         judge(is_kept, "a backup holds every message that was acknowledged before it began", [&] {
             return Seen{fmt::format("partition {} lacks sequence {}", name_of(message.log),
                                     message.sequence.value),
@@ -130,13 +160,17 @@ void BackupChecker::judge_cursors(const BackupManifest& manifest, const Restored
         const BackupManifest::Log log =
             found == manifest.logs.end() ? BackupManifest::Log{} : *found;
         const Cursor& cursor = entry.second;
-        judge(cursor.next_first() <= log.last.next() && cursor.settled().ack_floor() >= log.trimmed,
+        const Topic& topic = *catalog.find_topic(key.topic_id);
+        const Sequence start = log.trimmed <= topic.compaction.log_through(key.partition.value)
+                                   ? topic.retention.trimmed_through(key.partition.value)
+                                   : log.trimmed;
+        judge(cursor.next_first() <= log.last.next() && cursor.settled().ack_floor() >= start,
               "a backup holds every message that its groups have received and not settled", [&] {
                   return Seen{
                       fmt::format("{} has settled {} and received {}; partition {} holds {} to {}",
                                   group->name, cursor.settled().ack_floor().value,
-                                  cursor.next_first().value - 1, name_of(key),
-                                  log.trimmed.value + 1, log.last.value),
+                                  cursor.next_first().value - 1, name_of(key), start.value + 1,
+                                  log.last.value),
                       about(key, log.last.value)};
               });
     }

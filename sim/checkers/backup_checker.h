@@ -38,11 +38,16 @@ class BackupChecker final : public Checker {
     };
     struct Restored {
         std::map<std::pair<PartitionKey, Sequence>, std::uint64_t> digests;
+        // By source: the first and last sequence of each chunk that the catalog names.
+        std::map<PartitionKey, std::vector<std::pair<Sequence, Sequence>>> chunks;
         std::map<LedgerKey, Cursor> cursors;
     };
 
     static Result<void> add_records(Restored& restored, const Catalog& catalog, PartitionKey log,
                                     ByteSpan records);
+    static Result<void> add_chunk(Restored& restored, const Topic& source, PartitionIndex partition,
+                                  const SeenRecord& record);
+    bool is_compacted_away(const Restored& restored, const Published& message) const;
     void judge_messages(const Catalog& catalog, const Restored& restored);
     void judge_cursors(const BackupManifest& manifest, const Restored& restored);
 

@@ -12,7 +12,8 @@ namespace {
 
 class RecordBoundaries final : public Checker {
   public:
-    explicit RecordBoundaries(Violations& violations) : Checker(44, violations) {}
+    RecordBoundaries(const WorldView& world, Violations& violations)
+        : Checker(44, violations), world_(world) {}
 
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
         note(request.asked, {Kind::COMMIT, result.commit_seq});
@@ -103,9 +104,11 @@ class RecordBoundaries final : public Checker {
         for (const auto& entry : log) {
             const SeenRecord& message = entry.second;
             const bool follows = previous == nullptr || previous->ends_record()
-                                     ? message.is_plain() || message.span.first == message.sequence
+                                     ? message.is_plain() || message.span.first == message.first()
                                      : message.span == previous->span;
-            expect(follows && !message.is_gap,
+            const bool may_be_gap =
+                message.marker != SeenMarker::NONE || world_.imported.contains(key.topic_id);
+            expect(follows && (!message.is_gap || may_be_gap),
                    "records tile a log, and each sequence has a message", key, message);
             has_old_batch = has_old_batch || (message.is_from_kafka && message.is_plain());
             previous = &message;
@@ -156,13 +159,14 @@ class RecordBoundaries final : public Checker {
 
     static constexpr const char* ENDS_WHOLE = "a log is synced and truncated in whole records";
 
+    const WorldView& world_;
     std::map<PartitionKey, std::vector<Position>> positions_;
 };
 
 }  // namespace
 
-std::unique_ptr<Checker> make_boundary_checker(Violations& violations) {
-    return std::make_unique<RecordBoundaries>(violations);
+std::unique_ptr<Checker> make_boundary_checker(const WorldView& world, Violations& violations) {
+    return std::make_unique<RecordBoundaries>(world, violations);
 }
 
 }  // namespace mortar::sim

@@ -216,15 +216,15 @@ class NoDuplicates : public Checker {
         std::map<std::uint64_t, std::uint64_t> last_of_producer;
         std::uint64_t expected = 1;
         for (const auto& [sequence, record] : log) {
-            judge(sequence == expected, "sequences of a partition are dense from 1",
-                  [&, &sequence = sequence] {
+            judge(sequence - record.covered_before == expected,
+                  "sequences of a partition are dense from 1", [&, &sequence = sequence] {
                       return Seen{"partition " + name_of(key) + ": " + std::to_string(sequence) +
                                       " follows " + std::to_string(expected - 1),
                                   about(key, sequence)};
                   });
             expected = sequence + 1;
             // Checker 70 knows the epochs of Kafka's producers.
-            if (record.producer_id == 0 || record.is_from_kafka) continue;
+            if (record.producer_id == 0 || record.is_from_kafka || record.is_gap) continue;
             std::uint64_t& last = last_of_producer[record.producer_id];
             judge(record.producer_seq > last, "one sequence per (producer_id, producer_seq)",
                   [&, &record = record, &sequence = sequence] {
@@ -489,10 +489,10 @@ class DeletedIsGone : public Checker {
 
 }  // namespace
 
-std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
-                                                    Violations& violations) {
+std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world, Violations& violations,
+                                                    std::shared_ptr<DurableLogs> logs) {
     std::vector<std::unique_ptr<Checker>> checkers;
-    const auto logs = std::make_shared<DurableLogs>(world.durable);
+    if (logs == nullptr) logs = std::make_shared<DurableLogs>(world.durable);
     checkers.push_back(std::make_unique<AckedDurable>(world, logs, violations));
     checkers.push_back(std::make_unique<AckedKept>(world, violations));
     checkers.push_back(std::make_unique<NoDuplicates>(violations));
@@ -505,7 +505,7 @@ std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world,
     checkers.push_back(make_properties_checker(violations));
     checkers.push_back(make_query_checker(world, logs, violations));
     checkers.push_back(make_seek_checker(world, violations));
-    for (auto& checker : make_delivery_checkers(violations))
+    for (auto& checker : make_delivery_checkers(world, violations))
         checkers.push_back(std::move(checker));
     // Of two that fire at one event, the lower one is reported.
     std::ranges::sort(checkers, {}, &Checker::number);

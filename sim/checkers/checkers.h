@@ -9,7 +9,8 @@
 namespace mortar::sim {
 
 // All wire and log checkers; liveness (13), determinism (16) and replaced files (17) are judged by the run itself.
-std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world, Violations& violations);
+std::vector<std::unique_ptr<Checker>> make_checkers(const WorldView& world, Violations& violations,
+                                                    std::shared_ptr<DurableLogs> logs = nullptr);
 // Those of several brokers: 7 and 9.
 std::vector<std::unique_ptr<Checker>> make_replica_checkers(const WorldView& world,
                                                             Violations& violations);
@@ -23,7 +24,8 @@ std::unique_ptr<Checker> make_claim_checker(const WorldView& world,
                                             std::shared_ptr<DurableLogs> logs,
                                             Violations& violations);
 // Among them too: those of consumers, and 24.
-std::vector<std::unique_ptr<Checker>> make_delivery_checkers(Violations& violations);
+std::vector<std::unique_ptr<Checker>> make_delivery_checkers(const WorldView& world,
+                                                             Violations& violations);
 std::unique_ptr<Checker> make_alarm_checker(const WorldView& world, Violations& violations);
 // And those of wire version 2: 31, 32 and 33.
 std::unique_ptr<Checker> make_properties_checker(Violations& violations);
@@ -33,6 +35,6 @@ std::unique_ptr<Checker> make_query_checker(const WorldView& world,
 std::unique_ptr<Checker> make_seek_checker(const WorldView& world, Violations& violations);
 
 // 44.
-std::unique_ptr<Checker> make_boundary_checker(Violations& violations);
+std::unique_ptr<Checker> make_boundary_checker(const WorldView& world, Violations& violations);
 
 }  // namespace mortar::sim

@@ -13,7 +13,8 @@ namespace {
 // as a redelivery.
 class DeliveryOrder : public Checker {
   public:
-    explicit DeliveryOrder(Violations& violations) : Checker(4, violations) {}
+    DeliveryOrder(const WorldView& world, Violations& violations)
+        : Checker(4, violations), world_(world) {}
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override {
         if (request.asked.partition != ANY_PARTITION && !request.is_replay) {
             digests_[request.asked][result.sequence.value] = request.digest;
@@ -60,8 +61,10 @@ class DeliveryOrder : public Checker {
             unsent.erase(skipped);
             return;
         }
-        for (std::uint64_t s = at->second + 1; s < msg.sequence.value; ++s)
-            unsent[s] = lives_;
+        for (std::uint64_t s = at->second + 1; s < msg.sequence.value; ++s) {
+            s = world_.pass_gap(msg.where.key, s, msg.sequence.value);
+            if (s < msg.sequence.value) unsent[s] = lives_;
+        }
         judge(true, "", [] { return Seen(); });
         at->second = msg.sequence.value;
     }
@@ -81,6 +84,9 @@ class DeliveryOrder : public Checker {
                                  "checker: a message was sent only to dead clients");
                 unsent.erase(sequence);
             }
+            std::erase_if(unsent, [this, log = where.key](const auto& each) {
+                return world_.is_gap(log, each.first);
+            });
             judge(unsent.size() <= expired_[where], "what was passed over is delivered later",
                   [&, &where = where, &unsent = unsent] {
                       const std::uint64_t first = unsent.begin()->first;
@@ -91,6 +97,7 @@ class DeliveryOrder : public Checker {
     }
 
   private:
+    const WorldView& world_;
     std::map<std::string, GroupId> group_ids_;
     std::map<GroupPartition, std::uint64_t> last_first_;
     // Passed over by a first delivery, by the broker's life in which that was.
@@ -104,7 +111,8 @@ class DeliveryOrder : public Checker {
 // 5: after healing every committed record was settled for every group.
 class AtLeastOnce : public Checker {
   public:
-    explicit AtLeastOnce(Violations& violations) : Checker(5, violations) {}
+    AtLeastOnce(const WorldView& world, Violations& violations)
+        : Checker(5, violations), world_(world) {}
     void on_msg(const MsgSent& msg) override { delivered_[msg.where].insert(msg.sequence.value); }
     void on_msg_to_nobody(const GroupPartition& where, Sequence sequence) override {
         delivered_[where].insert(sequence.value);
@@ -135,7 +143,8 @@ class AtLeastOnce : public Checker {
                 const std::set<std::uint64_t>& seen = delivered_[where];
                 std::uint64_t missed = 0;
                 for (std::uint64_t s = start + 1; s <= last.value; ++s) {
-                    judge(seen.contains(s) || ++missed <= state.expired,
+                    if (state.skipped > 0) s = world_.pass_gap(key, s, last.value + 1);
+                    judge(s > last.value || seen.contains(s) || ++missed <= state.expired,
                           "every committed record is delivered at least once", [&] {
                               return Seen{name_of(where) + " sequence " + std::to_string(s),
                                           about(where, s)};
@@ -146,6 +155,7 @@ class AtLeastOnce : public Checker {
     }
 
   private:
+    const WorldView& world_;
     std::map<GroupPartition, std::set<std::uint64_t>> delivered_;
     std::map<std::string, GroupView> views_;
 };
@@ -373,10 +383,11 @@ class LatestIsLatest : public Checker {
 
 }  // namespace
 
-std::vector<std::unique_ptr<Checker>> make_delivery_checkers(Violations& violations) {
+std::vector<std::unique_ptr<Checker>> make_delivery_checkers(const WorldView& world,
+                                                             Violations& violations) {
     std::vector<std::unique_ptr<Checker>> checkers;
-    checkers.push_back(std::make_unique<DeliveryOrder>(violations));
-    checkers.push_back(std::make_unique<AtLeastOnce>(violations));
+    checkers.push_back(std::make_unique<DeliveryOrder>(world, violations));
+    checkers.push_back(std::make_unique<AtLeastOnce>(world, violations));
     checkers.push_back(std::make_unique<AckedStaysAcked>(violations));
     checkers.push_back(std::make_unique<OneOwner>(violations));
     checkers.push_back(std::make_unique<Conservation>(violations));

@@ -37,7 +37,7 @@ class DeliveryModel : public Checker {
                   [this](const char* rule, Seen seen) {
                       judge(false, rule, [&seen] { return std::move(seen); });
                   },
-                  world.trimmed_through} {
+                  world} {
         for (const auto& broker : brokers)
             broker->delivery_observer = &taps_.emplace_back(*broker, shared_);
     }
@@ -70,7 +70,7 @@ class DeliveryModel : public Checker {
                 partition->check_status({state.ack_floor.value, state.next_first.value,
                                          state.in_flight, state.waiting_retry + state.ready,
                                          state.unsettled, state.acknowledged, state.dead,
-                                         state.parked});
+                                         state.parked, state.skipped});
             }
         }
     }

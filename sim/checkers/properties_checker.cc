@@ -42,21 +42,24 @@ class PropertiesKept : public Checker {
     }
 
     void on_msg(const MsgSent& msg) override {
-        const std::uint16_t due = msg.wants_properties ? wire::MSG_FLAG_PROPERTIES : 0;
+        const int tombstone_flag = msg.flags & wire::MSG_FLAG_TOMBSTONE;
+        const int due = msg.wants_properties ? wire::MSG_FLAG_PROPERTIES | tombstone_flag : 0;
         judge((msg.flags & ~wire::MSG_FLAGS_DEFINED) == due,
               "a MSG has properties exactly if a version 2 SUB asked for them", [&] {
                   return seen_at(msg.where.key, msg.sequence.value,
                                  fmt::format("is sent with flags {}", msg.flags));
               });
-        if (msg.properties) on_received(msg.where.key, msg.sequence.value, *msg.properties);
+        if (msg.properties)
+            on_received(msg.where.key, msg.sequence.value, {*msg.properties, tombstone_flag != 0});
     }
     void on_query_ok(const Query& query, ByteSpan result) override {
         const auto* read = std::get_if<wire::Read>(&query.request);
         if (read == nullptr) return;
-        const auto messages = wire::decode_read_result(result);
-        for (const wire::StoredMessage& message : *messages) {
+        const auto decoded = wire::decode_read_result_with_gaps(result);
+        for (const wire::StoredMessage& message : decoded->messages) {
             on_received({read->topic_id, message.partition}, message.sequence.value,
-                        seen_properties(message.properties));
+                        {seen_properties(message.properties),
+                         (message.flags & wire::MSG_FLAG_TOMBSTONE) != 0});
         }
     }
 
@@ -76,19 +79,26 @@ class PropertiesKept : public Checker {
             if (record.death) judge_letter(key, record, *record.death);
             const auto found = received.find(record.sequence);
             if (found == received.end()) continue;
-            judge(found->second == properties_in(record), UNALTERED, [&] {
-                return seen_at(key, record.sequence, "was sent with others than the log has");
-            });
+            judge(found->second == Received{properties_in(record), record.is_tombstone}, UNALTERED,
+                  [&] {
+                      return seen_at(key, record.sequence, "was sent with others than the log has");
+                  });
         }
     }
 
   private:
-    using BySequence = std::unordered_map<std::uint64_t, SeenProperties>;
+    struct Received {
+        SeenProperties properties;
+        bool is_tombstone = false;
+        bool operator==(const Received&) const = default;
+    };
+    using BySequence = std::unordered_map<std::uint64_t, Received>;
     static constexpr const char* UNALTERED = "headers and timestamp reach clients unaltered";
 
-    void on_received(PartitionKey log, std::uint64_t sequence, const SeenProperties& properties) {
-        const SeenProperties& first = received_[log].emplace(sequence, properties).first->second;
-        judge(properties == first && properties.timestamp_unix_ms != 0, UNALTERED, [&] {
+    void on_received(PartitionKey log, std::uint64_t sequence, const Received& received) {
+        const SeenProperties& properties = received.properties;
+        const Received& first = received_[log].emplace(sequence, received).first->second;
+        judge(received == first && properties.timestamp_unix_ms != 0, UNALTERED, [&] {
             return seen_at(log, sequence, "is sent without a time, or differently than before");
         });
         const auto acked = acked_headers_[log].find(sequence);

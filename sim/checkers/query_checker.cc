@@ -52,7 +52,7 @@ class QueriesTrue : public Checker {
     void on_query_ok(const Query& query, ByteSpan result) override {
         const Known before = std::move(before_.extract(query.id).mapped());
         if (const auto* read = std::get_if<wire::Read>(&query.request)) {
-            judge_read(*read, *wire::decode_read_result(result), before);
+            judge_read(*read, *wire::decode_read_result_with_gaps(result), before);
         } else if (const auto* locate = std::get_if<wire::Locate>(&query.request)) {
             const auto locations = wire::decode_locate_result(result);
             for (const wire::Location& location : *locations)
@@ -82,23 +82,29 @@ class QueriesTrue : public Checker {
                      const std::vector<SeenRecord>&) override {
         for (const auto& entry : read_[key]) {
             const auto stored = log.find(entry.first);
-            expect(stored != log.end() && entry.second == content_of(stored->second), AS_STORED,
+            expect(stored != log.end() && is_stored_as(entry.second, stored->second), AS_STORED,
                    key, entry.first, "was read, and the log has another message or none");
         }
         // Each is judged once, by the first view that has its last message.
         std::erase_if(passed_over_[key], [&](const PassedOver& range) {
-            if (!log.contains(range.last)) return false;
+            if (find_covering(log, range.last) == nullptr) return false;
             for (auto at = log.lower_bound(range.first); at != log.end() && at->first <= range.last;
                  ++at)
-                expect(at->second.timestamp_unix_ms < range.unix_ms,
-                       "a search by time misses nothing, whatever the leaders' clocks did", key,
-                       at->first, "was passed over");
+                expect(
+                    at->second.timestamp_unix_ms < range.unix_ms || world_.is_gap(key, at->first),
+                    "a search by time misses nothing, whatever the leaders' clocks did", key,
+                    at->first, "was passed over");
             return true;
         });
         for (const TimeBound& bound : time_bounds_[key]) {
-            const auto stored = log.find(bound.sequence);
+            auto stored = log.find(bound.sequence);
             if (stored == log.end()) continue;
-            expect((stored->second.timestamp_unix_ms < bound.unix_ms) == bound.is_earlier,
+            // If the first such message is gone, the next one takes its place, even if the clock had stepped back in between.
+            while (!bound.is_earlier && stored->second.timestamp_unix_ms < bound.unix_ms &&
+                   stored != log.begin() && world_.is_gap(key, std::prev(stored)->first))
+                --stored;
+            expect((stored->second.timestamp_unix_ms < bound.unix_ms) == bound.is_earlier ||
+                       world_.is_gap(key, bound.sequence),
                    "LOCATE finds the first message that was stored at or after a time", key,
                    bound.sequence, bound.is_earlier ? "was passed over" : "was stored earlier");
         }
@@ -122,7 +128,13 @@ class QueriesTrue : public Checker {
         std::uint64_t producer_id = 0;
         std::uint64_t producer_seq = 0;
         bool is_replay = false;
-        bool operator==(const Content&) const = default;
+        bool may_lack_producer = false;  // compaction takes it from a Kafka record
+
+        bool matches(const Content& other) const {
+            return digest == other.digest && is_replay == other.is_replay &&
+                   (may_lack_producer || other.may_lack_producer ||
+                    (producer_id == other.producer_id && producer_seq == other.producer_seq));
+        }
     };
     struct TimeBound {
         std::uint64_t sequence = 0;
@@ -138,9 +150,16 @@ class QueriesTrue : public Checker {
     static constexpr const char* UP_TO_DATE =
         "a query includes every message that was acknowledged or delivered before it";
 
-    static Content content_of(const SeenRecord& record) {
-        return {record.original_digest.value_or(record.digest), record.producer_id,
-                record.producer_seq, record.original_digest.has_value()};
+    static bool is_stored_as(Content read, const SeenRecord& record) {
+        read.may_lack_producer = read.may_lack_producer && record.is_from_kafka;
+        return read.matches({record.original_digest.value_or(record.digest), record.producer_id,
+                             record.producer_seq, record.original_digest.has_value()});
+    }
+
+    // A native reader stops before an open transaction.
+    std::uint64_t stable_end(PartitionKey log, const Known& before) const {
+        const Sequence end(before.end_of(log));
+        return world_.first_unstable(log, end).value_or(end.next()).value - 1;
     }
 
     void expect(bool holds, const char* promise, PartitionKey log, std::uint64_t sequence,
@@ -166,17 +185,9 @@ class QueriesTrue : public Checker {
                sequence <= world_.trimmed_through(log).value;
     }
 
-    bool is_on_majority(PartitionKey log, std::uint64_t sequence, DurableLogs::Read read) {
-        std::size_t copies = 0;
-        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-            if (synced_.has_synced(broker, log, Sequence(sequence), read)) ++copies;
-        }
-        return copies > world_.durable.size() / 2;
-    }
     bool may_be_committed(PartitionKey log, std::uint64_t sequence) {
         return sequence <= known_.end_of(log) || may_be_trimmed(log, sequence) ||
-               is_on_majority(log, sequence, DurableLogs::Read::ON) ||
-               is_on_majority(log, sequence, DurableLogs::Read::FROM_START);
+               synced_.is_on_majority(log, Sequence(sequence));
     }
     void judge_committed(PartitionKey log, std::uint64_t sequence) {
         expect(may_be_committed(log, sequence), "a query shows only committed messages", log,
@@ -192,8 +203,8 @@ class QueriesTrue : public Checker {
                sequence, "is accepted");
     }
 
-    void judge_read(const wire::Read& read, const std::vector<wire::StoredMessage>& messages,
-                    const Known& before) {
+    void judge_read(const wire::Read& read, const wire::ReadResult& result, const Known& before) {
+        const std::vector<wire::StoredMessage>& messages = result.messages;
         const std::size_t count_max = read.max_msgs == 0 ? wire::READ_COUNT_DEFAULT : read.max_msgs;
         const std::size_t bytes_max = read.max_bytes == 0
                                           ? wire::READ_BYTES_MAX
@@ -207,12 +218,14 @@ class QueriesTrue : public Checker {
             if (&position == &read.positions.front()) judge_in_range(log, next, before);
             for (; count < messages.size() && messages[count].partition == position.partition;
                  ++count, ++next) {
-                expect(messages[count].sequence.value == next,
-                       "a READ returns messages in order from its position, without gaps", log,
-                       next, "is not the next one");
+                next = judge_step(read, log, next, messages[count].sequence.value);
                 judge_content(log, messages[count]);
                 bytes += wire::ReadResultWriter::size_of(messages[count]);
             }
+            const auto gap_end =
+                std::ranges::find(result.gap_ends, position.partition, &wire::Position::partition);
+            if (gap_end != result.gap_ends.end())
+                next = judge_step(read, log, next, gap_end->sequence.value);
             if (next > position.sequence.value) judge_committed(log, next - 1);
             const auto left = acked_[log].find(next);
             const std::size_t left_bytes =
@@ -220,11 +233,13 @@ class QueriesTrue : public Checker {
             const bool is_full =
                 count == count_max ||
                 (count > 0 && bytes + wire::STORED_MESSAGE_FIXED_BYTES + left_bytes > bytes_max);
-            if (next > before.end_of(log)) {
+            if (next > stable_end(log, before)) {
                 // A message that was committed after the request can fill the result too.
                 if (is_full) unknown_next.emplace_back(log, next);
                 continue;
             }
+            // An older reader stops at a gap.
+            if (!read.passes_gaps && !messages.empty() && world_.is_gap(log, next)) continue;
             const auto may_have_filled = [this](const auto& each) {
                 return may_be_committed(each.first, each.second);
             };
@@ -240,13 +255,24 @@ class QueriesTrue : public Checker {
               });
     }
 
+    // Returns `to`.
+    std::uint64_t judge_step(const wire::Read& read, PartitionKey log, std::uint64_t from,
+                             std::uint64_t to) {
+        expect(to == from || (to > from && read.passes_gaps && world_.is_gap(log, from, to - 1)),
+               "a READ returns messages in order from its position, and leaves none out", log, from,
+               "is not the next one");
+        return to;
+    }
+
     void judge_content(PartitionKey log, const wire::StoredMessage& message) {
         const std::uint64_t sequence = message.sequence.value;
         const Content content{payload_digest(message.key.data(), message.key.size(),
                                              message.value.data(), message.value.size()),
                               message.producer_id.value, message.producer_seq.value,
-                              message.flags == wire::MSG_FLAG_REPLAYED};
-        expect(read_[log].emplace(sequence, content).first->second == content, AS_STORED, log,
+                              (message.flags & wire::MSG_FLAG_REPLAYED) != 0,
+                              message.producer_id == ProducerId(0) &&
+                                  message.sequence <= world_.compacted_through(log)};
+        expect(read_[log].emplace(sequence, content).first->second.matches(content), AS_STORED, log,
                sequence, "differs from an earlier READ");
         const auto acked = acked_[log].find(sequence);
         if (acked == acked_[log].end() || acked->second.is_replay) return;
@@ -254,9 +280,8 @@ class QueriesTrue : public Checker {
                "differs from its PUB");
     }
 
-    void judge_end(PartitionKey log, Sequence last, const Known& before) {
-        expect(last.value >= before.end_of(log), UP_TO_DATE, log, last.value,
-               "is given as the last one");
+    void judge_end(PartitionKey log, Sequence last, std::uint64_t known_end) {
+        expect(last.value >= known_end, UP_TO_DATE, log, last.value, "is given as the last one");
         judge_committed(log, last.value);
     }
 
@@ -265,8 +290,8 @@ class QueriesTrue : public Checker {
         const PartitionKey log{locate.topic_id, location.position.partition};
         const std::uint64_t found = location.position.sequence.value;
         const std::uint64_t last = location.last_seq.value;
-        const std::uint64_t end = before.end_of(log);
-        judge_end(log, location.last_seq, before);
+        const std::uint64_t end = stable_end(log, before);
+        judge_end(log, location.last_seq, end);
         judge_in_range(log, found, before);
         bool is_right = found >= 1 && found <= last + 1;
         const bool may_be_first = may_be_trimmed(log, found - 1);
@@ -281,14 +306,17 @@ class QueriesTrue : public Checker {
                 is_right = is_right && found == locate.value;
                 break;
             case wire::Origin::LAST: {
-                const std::uint64_t count = last + 1 - found;
+                const std::uint64_t count = count_messages(log, found, last + 1);
+                // Some may have gone since they were counted.
+                const bool may_be_fewer =
+                    may_be_first || found <= world_.compacted_through(log).value;
                 is_right =
-                    is_right && (count == locate.value || (count < locate.value && may_be_first));
+                    is_right && (count == locate.value || (count < locate.value && may_be_fewer));
                 break;
             }
             case wire::Origin::TIME:
                 // It holds for any order of the timestamps that the neighbors lie on either side.
-                if (may_be_first) break;
+                if (may_be_first || follows_trim_and_gap(log, found)) break;
                 if (!has_unmarked_steps_ && world_.knows_clock_steps())
                     passed_over_[log].push_back(
                         {world_.trimmed_through(log).value + 1, found - 1, locate.value});
@@ -300,6 +328,18 @@ class QueriesTrue : public Checker {
                "is not it");
     }
 
+    bool follows_trim_and_gap(PartitionKey log, std::uint64_t sequence) const {
+        const std::uint64_t trimmed = world_.trimmed_through(log).value;
+        return trimmed > 0 && world_.is_gap(log, trimmed + 1, sequence - 1);
+    }
+
+    std::uint64_t count_messages(PartitionKey log, std::uint64_t next, std::uint64_t end) const {
+        std::uint64_t count = 0;
+        for (; (next = world_.pass_gap(log, next, end)) < end; ++next)
+            ++count;
+        return count;
+    }
+
     void judge_description(const wire::TopicDescription& topic, const Known& before) {
         for (std::size_t i = 0; i < topic.partitions.size(); ++i) {
             const wire::PartitionDescription& partition = topic.partitions[i];
@@ -308,7 +348,7 @@ class QueriesTrue : public Checker {
                        partition.first_seq <= partition.last_seq.next(),
                    "DESCRIBE gives the first message that retention has kept", log,
                    partition.first_seq.value, "is not it");
-            if (partition.is_available) judge_end(log, partition.last_seq, before);
+            if (partition.is_available) judge_end(log, partition.last_seq, before.end_of(log));
         }
     }
 

@@ -28,6 +28,28 @@ Sequence last_whole_record(const Image& image, PartitionKey log, Sequence throug
     return Sequence(found->second.span.first - 1);
 }
 
+// UINT64_MAX if it is unknown. A broker reports nothing of a companion.
+Sequence end_on(BrokerNode& broker, const Topic& topic, std::uint16_t partition) {
+    if (const std::optional<TopicStatus> status = broker.broker()->topic(topic.name))
+        return status->partitions.at(partition).last_seq.value_or(Sequence(UINT64_MAX));
+    const std::vector<SeenRecord> chunks =
+        LogFollower(partition_folder(topic.topic_id.value, partition))
+            .advance(broker.cached_image());
+    return Sequence(chunks.empty() ? UINT64_MAX : chunks.back().sequence);
+}
+
+std::optional<Seen> find_replaced_chunks(const Catalog& catalog, const Topic& source,
+                                         std::size_t partition) {
+    const PartitionCompaction& state = source.compaction.of(partition);
+    if (state.pass == 0 || state.is_pass_running()) return std::nullopt;
+    const Topic& companion = *catalog.find_topic(source.compaction.companion);
+    const bool is_all_removed = source.retention.trimmed_through(partition) >= state.log_through;
+    const Sequence due = is_all_removed ? state.pass_last : state.pass_after;
+    if (companion.retention.trimmed_through(partition) >= due) return std::nullopt;
+    return Seen{fmt::format("partition {} of {} keeps chunk {}, which nobody can read", partition,
+                            source.name, due.value)};
+}
+
 }  // namespace
 
 void RemovalChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
@@ -125,21 +147,21 @@ std::optional<Seen> RemovalChecker::find_left(const Expectation* expected) const
     const std::vector<GroupView> groups = group_views(broker, leading->replica_view());
     for (const auto& [topic_id, topic] : broker.catalog().topics()) {
         if (expected != nullptr ? expected->topic != topic.name
-                                : topic.retention == TopicRetention{})
+                                : topic.retention == TopicRetention{} && !topic.has_log_trims())
             continue;
-        if (auto left =
-                find_in_catalog(broker, topic, groups, expected ? *expected : Expectation{}))
-            return left;
-        const TopicStatus status = broker.topic(topic.name).value();
-        for (const PartitionStatus& partition : status.partitions) {
-            const Sequence trimmed = topic.retention.trimmed_through(partition.partition.value);
+        std::optional<Seen> left;
+        if (!topic.is_companion())
+            left = find_in_catalog(broker, topic, groups, expected ? *expected : Expectation{});
+        for (std::uint16_t i = 0; i < topic.partition_count && !left; ++i) {
+            const Sequence trimmed = topic.log_trimmed_through(i);
+            if (trimmed == Sequence(0)) continue;
+            const Sequence end = end_on(*leading, topic, i);
             for (const auto& holder : brokers_) {
-                if (trimmed == Sequence(0) || !holder->is_ready()) continue;
-                if (auto left = find_on_disk(*holder, {topic_id, partition.partition}, trimmed,
-                                             partition.last_seq.value_or(Sequence(UINT64_MAX))))
-                    return left;
+                if (!left && holder->is_ready())
+                    left = find_on_disk(*holder, {topic_id, PartitionIndex(i)}, trimmed, end);
             }
         }
+        if (left) return left;
     }
     return std::nullopt;
 }
@@ -201,6 +223,7 @@ std::optional<Seen> RemovalChecker::find_in_catalog(Broker& leading, const Topic
                       policy.max_age_ms > 0 ? std::min(may_go.to_limit, end) : 0,
                       std::min(may_go.to_purge, entry_or_zero(expected.purged, index))});
         const std::uint64_t trimmed = topic.retention.trimmed_through(index).value;
+        if (auto left = find_replaced_chunks(leading.catalog(), topic, index)) return left;
         if (trimmed < due) {
             return Seen{fmt::format("{} ({}) is trimmed through {}, and not {}", topic.name,
                                     name_of(log), trimmed, due),

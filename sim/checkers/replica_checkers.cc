@@ -62,17 +62,19 @@ class ReplicasEqual : public Checker {
         for (std::uint64_t sequence = 1; sequence <= commit_seq.value; ++sequence) {
             const SeenRecord* first = nullptr;
             for (const ReplicaLog& log : logs) {
-                const auto found = log.records->find(sequence);
-                if (found == log.records->end()) {
+                const SeenRecord* found = find_covering(*log.records, sequence);
+                if (found == nullptr) {
                     miss(key, sequence, log.broker);
                     continue;
                 }
-                const bool is_equal = first == nullptr || *first == found->second;
+                const bool is_equal = first == nullptr || *first == *found;
                 judge(is_equal, PROMISE, [&] {
                     return seen(key, sequence, " differs on " + broker_text(log.broker));
                 });
-                first = &found->second;
+                first = found;
             }
+            if (first == nullptr) return;
+            sequence += first->covered_before;
         }
     }
 

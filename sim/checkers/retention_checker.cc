@@ -8,12 +8,6 @@
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
-namespace {
-
-// The `clock` nemesis makes no clock faster than this.
-constexpr std::int64_t FASTEST_CLOCK_PERCENT = 105;
-
-}  // namespace
 
 void RetentionChecker::on_admin(const AdminRequest& admin) {
     const DeclareRequest* request = admin.managing();
@@ -137,22 +131,24 @@ bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
         next == log.published_at.begin() ? MonoTime{} : std::prev(next)->second;
     if (asked.purged_at && published_at <= *asked.purged_at) return true;
     if (asked.widest.max_age_ms == 0) return false;
-    const std::int64_t age_ms = (clock_.now() - published_at).to_ms();
-    return !world_.clocks_keep_margin || age_ms * FASTEST_CLOCK_PERCENT / 100 >=
-                                             static_cast<std::int64_t>(asked.widest.max_age_ms);
+    const std::int64_t age_ms = on_fastest_clock(clock_.now() - published_at).to_ms();
+    return !world_.clocks_keep_margin ||
+           age_ms >= static_cast<std::int64_t>(asked.widest.max_age_ms);
 }
 
 void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey key,
                                          Sequence through) {
     // The coordinator trims it behind its snapshots, and checker 73 notices if it loses an offset.
     if (topic == KAFKA_OFFSETS_TOPIC) return;
+    if (topic.starts_with(COMPANION_NAME_START)) return;  // checker 110 judges its trims
     Asked& asked = asked_[topic];
     Log& log = logs_[key];
     const Sequence before = std::exchange(log.trimmed, through);
     // The last message that only a limit or a purge can have removed.
     Sequence unsettled = through;
     while (asked.widest.when_settled && unsettled > before &&
-           unsettled.value < log.was_sent.size() && log.was_sent[unsettled.value])
+           ((unsettled.value < log.was_sent.size() && log.was_sent[unsettled.value]) ||
+            world_.is_gap(key, unsettled.value)))
         --unsettled.value;
     // Expiry settles a message too.
     if (unsettled == before || (asked.widest.when_settled && asked.ever_limits &&
@@ -170,7 +166,7 @@ void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey 
 }
 
 void RetentionChecker::on_log_trimmed(std::size_t broker, PartitionKey log, Sequence through) {
-    const Sequence committed = world_.trimmed_through(log);
+    const Sequence committed = world_.freed_through(log);
     judge(through <= committed, "a broker removes records only after that is committed", [&] {
         return Seen{fmt::format("broker{} trims {} through {}; committed is {}", broker + 1,
                                 name_of(log), through.value, committed.value),

@@ -90,6 +90,9 @@ class SeekHolds : public Checker {
             Cursor& cursor = cursor_of(where);
             std::uint64_t floor = cursor.floor.value_or(start);
             for (; floor < state.ack_floor.value; ++floor) {
+                if (state.skipped > 0)
+                    floor = world_.pass_gap(where.key, floor + 1, state.ack_floor.value + 1) - 1;
+                if (floor == state.ack_floor.value) break;
                 expect(
                     cursor.may_be_settled.contains(floor + 1) || ++cursor.missed <= state.expired,
                     "a group gets every message from the position of its SEEK on", where, floor + 1,
@@ -180,12 +183,13 @@ class SeekHolds : public Checker {
             "a partition without a position continues at its first unsettled message";
         // Retention goes on expiring messages for the old group until the SEEK is committed. The new group may still get those.
         for (std::uint64_t sequence = start + 1; sequence <= *old.floor; ++sequence) {
-            expect(may_expire && sequence > old.floor_at_seek &&
-                       !old.may_be_settled.contains(sequence),
+            expect((may_expire || world_.is_gap(where.key, sequence)) &&
+                       sequence > old.floor_at_seek && !old.may_be_settled.contains(sequence),
                    promise, where, sequence, "was settled, and comes again");
         }
         for (std::uint64_t sequence = *old.floor + 1; sequence <= start && !may_expire; ++sequence)
-            expect(old.may_be_settled.contains(sequence), promise, where, sequence, "is skipped");
+            expect(old.may_be_settled.contains(sequence) || world_.is_gap(where.key, sequence),
+                   promise, where, sequence, "is skipped");
     }
 
     const WorldView& world_;

@@ -17,15 +17,15 @@ bool SyncedCopies::is_on_disk(std::size_t broker, PartitionKey log, Sequence seq
     }
     salvaged.add_log(world_.durable[broker], log);
     // Only the start file stands for trimmed records, and it may be the corrupt one.
-    return salvaged.contains(log, sequence, accept) || sequence <= world_.trimmed_through(log);
+    return salvaged.contains(log, sequence, accept) || sequence <= world_.freed_through(log);
 }
 
 bool SyncedCopies::was_on_replaced_disk(std::size_t broker, PartitionKey log, Sequence sequence,
                                         const Accept& accept) const {
     const ReplacedDisk* disk = world_.disk_before_blank(broker);
     if (disk == nullptr) return false;
-    if (disk->salvaged != nullptr && (disk->salvaged->contains(log, sequence, accept) ||
-                                      sequence <= world_.trimmed_through(log)))
+    if (disk->salvaged != nullptr &&
+        (disk->salvaged->contains(log, sequence, accept) || sequence <= world_.freed_through(log)))
         return true;
     const std::vector<Image> images = {disk->logs};
     DurableLogs logs(images);
@@ -37,6 +37,17 @@ bool SyncedCopies::has_synced(std::size_t broker, PartitionKey log, Sequence seq
                               const Accept& accept) {
     return is_on_disk(broker, log, sequence, read, accept) ||
            (read == Read::FROM_START && was_on_replaced_disk(broker, log, sequence, accept));
+}
+
+bool SyncedCopies::is_on_majority(PartitionKey log, Sequence sequence) {
+    for (const Read read : {Read::ON, Read::FROM_START}) {
+        std::size_t copies = 0;
+        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
+            if (has_synced(broker, log, sequence, read)) ++copies;
+        }
+        if (copies > world_.durable.size() / 2) return true;
+    }
+    return false;
 }
 
 bool is_mutation_on_disk(const WorldView& world, std::size_t broker, MutationId mutation) {

@@ -24,6 +24,7 @@ class SyncedCopies {
     // On either of the two.
     bool has_synced(std::size_t broker, PartitionKey log, Sequence sequence, Read read,
                     const Accept& accept = any_record);
+    bool is_on_majority(PartitionKey log, Sequence sequence);
 
   private:
     const WorldView& world_;

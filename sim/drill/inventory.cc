@@ -4,7 +4,8 @@
 
 #include <tuple>
 
-#include "core/kafka/group_table.h"
+#include "core/kafka/transaction_table.h"
+#include "core/meta/kafka_group_record.h"
 #include "sim/base/phases.h"
 
 namespace mortar::sim {
@@ -13,7 +14,7 @@ namespace {
 auto identity_of(const SeenRecord& record) {
     return std::tie(record.digest, record.producer_id, record.producer_seq, record.leader_epoch,
                     record.death, record.timestamp_unix_ms, record.first_timestamp_unix_ms,
-                    record.headers_digest);
+                    record.headers_digest, record.is_tombstone, record.marker, record.chunk);
 }
 
 std::string topic_difference(const Inventory::TopicEntry& before,
@@ -26,7 +27,7 @@ std::string topic_difference(const Inventory::TopicEntry& before,
                             : restored.trimmed[i] != before.trimmed[i])
             return fmt::format("the start of partition {}", i);
         for (const auto& [sequence, record] : before.records[i]) {
-            if (sequence <= restored.trimmed[i].value) continue;
+            if (sequence <= std::max(restored.trimmed[i], restored.compacted[i]).value) continue;
             const auto found = restored.records[i].find(sequence);
             if (found == restored.records[i].end() ||
                 identity_of(found->second) != identity_of(record))
@@ -50,10 +51,18 @@ bool has_kept_place(const Inventory::GroupEntry& before, const Inventory::GroupE
 }
 
 // A compaction changes the records of the offsets topic, but not their result.
-std::vector<ByteVector> read_kafka_offsets(const Image& image, TopicId topic_id) {
+std::vector<ByteVector> read_kafka_offsets(const Image& image, const Catalog& catalog) {
     kafka::GroupTable table;
-    const auto apply = [&table](const SeenRecord&, ByteSpan value) { (void)table.apply(value); };
-    (void)LogFollower(partition_folder(topic_id.value, 0), apply).advance(image);
+    kafka::TransactionTable transactions;
+    const auto apply = [&](const SeenRecord&, ByteSpan value) {
+        ByteReader reader(value);
+        const auto head = read_group_record_head(reader);
+        (void)(head && head->is_of_transaction() ? transactions.apply(value, table)
+                                                 : table.apply(value));
+    };
+    (void)LogFollower(partition_folder(catalog.kafka_offsets_topic().value, 0), apply)
+        .advance(image);
+    table.forget_deleted_topics(catalog);
     std::vector<ByteVector> offsets;
     for (const auto& [name, group] : table.groups()) {
         if (!group.offsets.empty()) offsets.push_back(kafka::offsets_record(name, group.offsets));
@@ -80,6 +89,7 @@ Result<Inventory> take_inventory(DrillCluster& cluster) {
             LogFollower reader(partition_folder(topic_id.value, i));
             (void)reader.advance(leader.cached_image());
             entry.trimmed.push_back(topic.retention.trimmed_through(i));
+            entry.compacted.push_back(topic.compaction.log_through(i));
             entry.records.push_back(reader.records());
         }
     }
@@ -90,8 +100,8 @@ Result<Inventory> take_inventory(DrillCluster& cluster) {
              leader.broker()->delivery()->group_state(group_id))
             entry.ack_floors.push_back(state.ack_floor);
     }
-    if (const TopicId offsets = catalog.kafka_offsets_topic(); offsets != TopicId(0))
-        inventory.kafka_offsets = read_kafka_offsets(leader.cached_image(), offsets);
+    if (catalog.kafka_offsets_topic() != TopicId(0))
+        inventory.kafka_offsets = read_kafka_offsets(leader.cached_image(), catalog);
     for (const auto& [token_id, token] : catalog.tokens().all())
         inventory.tokens.push_back(token.grant);
     return inventory;
@@ -101,7 +111,12 @@ std::string first_difference(const Inventory& before, const Inventory& restored)
     if (before.format != restored.format) return "the storage format";
     if (before.tokens != restored.tokens) return "the named tokens";
     if (before.kafka_offsets != restored.kafka_offsets) return "the offsets of Kafka groups";
-    if (before.topics.size() != restored.topics.size() ||
+    // A topic's first pass may have come in between.
+    const auto is_new = [&before](const auto& topic) {
+        return !before.topics.contains(topic.first) &&
+               !topic.first.starts_with(COMPANION_NAME_START);
+    };
+    if (std::ranges::any_of(restored.topics, is_new) ||
         before.groups.size() != restored.groups.size())
         return "the number of topics or groups";
     std::map<TopicId, bool> may_expire;

@@ -16,6 +16,7 @@ struct Inventory {
         bool may_trim = false;
         std::vector<Sequence> trimmed;                             // by partition
         std::vector<std::map<std::uint64_t, SeenRecord>> records;  // the same
+        std::vector<Sequence> compacted;  // its companion has the messages up to here
     };
     struct GroupEntry {
         TopicId topic_id;

@@ -10,8 +10,7 @@ const SeenRecord* find_read(const LogFollower& log, Sequence sequence) {
     // Most questions are about the end.
     const SeenRecord& last = log.records().rbegin()->second;
     if (sequence.value >= last.sequence) return sequence.value == last.sequence ? &last : nullptr;
-    const auto found = log.records().find(sequence.value);
-    return found == log.records().end() ? nullptr : &found->second;
+    return find_covering(log.records(), sequence.value);
 }
 
 }  // namespace

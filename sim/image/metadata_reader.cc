@@ -28,6 +28,7 @@ constexpr std::size_t MUTATION_TIME_AT = 26;
 constexpr std::size_t MUTATION_HEAD_BYTES = 34;
 constexpr std::uint16_t TOPIC_CREATED = 1;
 constexpr std::uint16_t LEDGER_STARTED = 9;
+constexpr std::uint16_t COMPACTION_ADVANCED = 26;
 
 class MetadataReader {
   public:
@@ -86,6 +87,19 @@ class MetadataReader {
     std::uint64_t last_ledger_ = CreatedLogs{}.last_ledger;
 };
 
+std::vector<ByteSpan> intact_mutations(ByteSpan bytes) {
+    std::vector<ByteSpan> records;
+    for (std::size_t at = 0; at + MUTATION_HEAD_BYTES <= bytes.size(); at += MUTATION_ALIGNMENT) {
+        const std::size_t size = sizeof(std::uint32_t) + load_be<std::uint32_t>(&bytes[at]);
+        if (size < MUTATION_HEAD_BYTES || size > bytes.size() - at) continue;
+        const ByteSpan record = bytes.subspan(at, size);
+        if (crc32c(record.subspan(MUTATION_TYPE_AT)) ==
+            load_be<std::uint32_t>(&record[MUTATION_CHECKSUM_AT]))
+            records.push_back(record);
+    }
+    return records;
+}
+
 }  // namespace
 
 bool CreatedLogs::contains(PartitionKey key) const {
@@ -116,15 +130,30 @@ MutationId last_intact_mutation(ByteSpan bytes) {
     MetadataReader snapshot;
     if (as_string_view(bytes).starts_with("MMMS")) snapshot.read_snapshot(bytes);
     MutationId last = snapshot.created().last_mutation;
-    for (std::size_t at = 0; at + MUTATION_HEAD_BYTES <= bytes.size(); at += MUTATION_ALIGNMENT) {
-        const std::size_t size = sizeof(std::uint32_t) + load_be<std::uint32_t>(&bytes[at]);
-        if (size < MUTATION_HEAD_BYTES || size > bytes.size() - at) continue;
-        const ByteSpan record = bytes.subspan(at, size);
-        if (crc32c(record.subspan(MUTATION_TYPE_AT)) ==
-            load_be<std::uint32_t>(&record[MUTATION_CHECKSUM_AT]))
-            last = std::max(last, MutationId(load_be<std::uint64_t>(&record[MUTATION_ID_AT])));
-    }
+    for (const ByteSpan record : intact_mutations(bytes))
+        last = std::max(last, MutationId(load_be<std::uint64_t>(&record[MUTATION_ID_AT])));
     return last;
+}
+
+std::vector<SeenSwitch> read_switches(ByteSpan bytes) {
+    constexpr std::size_t NUMBER_BYTES = sizeof(std::uint64_t);
+    std::vector<SeenSwitch> switches;
+    for (const ByteSpan record : intact_mutations(bytes)) {
+        if (load_be<std::uint16_t>(&record[MUTATION_TYPE_AT]) != COMPACTION_ADVANCED) continue;
+        ByteReader reader(record.subspan(MUTATION_HEAD_BYTES));
+        for (std::size_t left = reader.u16(); left > 0; --left) {
+            SeenSwitch& step = switches.emplace_back();
+            const std::uint32_t short_id = reader.u16();
+            step.source.topic_id = TopicId(short_id == UINT16_MAX ? reader.u32() : short_id);
+            step.source.partition = PartitionIndex(reader.u16());
+            (void)reader.bytes(6 * NUMBER_BYTES);  // the pass and its other positions
+            step.last_chunk = Sequence(reader.u64());
+            (void)reader.u64();                                  // the bytes of the pass
+            (void)reader.bytes(2 * NUMBER_BYTES * reader.u8());  // tombstone marks
+            (void)reader.u64();                                  // the companion's trim
+        }
+    }
+    return switches;
 }
 
 MutationId read_saved_commit(const Image& image) {

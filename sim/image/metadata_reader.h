@@ -25,6 +25,14 @@ MutationId last_intact_mutation(std::span<const std::byte> bytes);
 // The last mutation that a restart would know to be committed, by the name of a snapshot or of a commit marker.
 MutationId read_saved_commit(const Image& image);
 
+// One partition of a mutation that advances compaction.
+struct SeenSwitch {
+    PartitionKey source;
+    Sequence last_chunk;
+};
+// In these sectors of a log file.
+std::vector<SeenSwitch> read_switches(std::span<const std::byte> bytes);
+
 // A restart would now see a metadata log that a power loss could still take away.
 bool has_unsynced_metadata_log(const Image& cached, const Image& durable);
 

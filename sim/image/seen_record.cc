@@ -18,6 +18,10 @@ constexpr std::size_t KIND_AT = 52;
 constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
 constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
 constexpr std::uint8_t EXTENSION_OF_BATCH = 4;
+constexpr std::uint8_t EXTENSION_OF_TOMBSTONE = 10;
+constexpr std::uint8_t EXTENSION_OF_CHUNK = 16;
+constexpr std::uint8_t BATCH_FLAG_NULL_VALUE = 2;
+constexpr std::uint8_t BATCH_FLAG_EMPTY_KEY = 4;
 constexpr std::uint64_t KIND_DEAD_LETTER = 1;
 constexpr std::uint64_t KIND_REPLAY = 2;
 constexpr std::uint64_t KIND_KAFKA_BATCH = 4;
@@ -49,7 +53,13 @@ SeenDeath death_of(ByteSpan envelope) {
     return {topic_id, hop.u16(), hop.u64(), hop.u16()};
 }
 
-void read_extensions(ByteSpan extensions, SeenRecord& record) {
+std::uint64_t digest_of_key(ByteSpan key) {
+    return payload_digest(key.data(), key.size(), nullptr, 0);
+}
+
+void read_content(ByteSpan key, ByteSpan value, ByteSpan extensions, SeenRecord& record) {
+    record.digest = payload_digest(key.data(), key.size(), value.data(), value.size());
+    if (!key.empty()) record.key_digest = digest_of_key(key);
     ByteReader reader(extensions);
     while (reader.remaining() > 0 && !reader.failed()) {
         const std::uint8_t type = reader.u8();
@@ -61,6 +71,16 @@ void read_extensions(ByteSpan extensions, SeenRecord& record) {
         if (type == EXTENSION_OF_BATCH) {
             record.is_from_kafka = true;
             record.is_published = false;
+            const std::uint8_t flags = ByteReader(bytes).u8();
+            if ((flags & BATCH_FLAG_NULL_VALUE) != 0) record.is_tombstone = true;
+            if ((flags & BATCH_FLAG_EMPTY_KEY) != 0) record.key_digest = digest_of_key({});
+        }
+        if (type == EXTENSION_OF_TOMBSTONE) record.is_tombstone = true;
+        if (type == EXTENSION_OF_CHUNK) {
+            record.chunk.bytes =
+                std::make_shared<const ChunkBytes>(ChunkBytes{{key.begin(), key.end()},
+                                                              {bytes.begin(), bytes.end()},
+                                                              {value.begin(), value.end()}});
         }
     }
 }
@@ -72,8 +92,7 @@ ByteSpan original_of(ByteSpan envelope) {
 }
 
 bool is_spanning_header(ByteSpan bytes) {
-    const std::uint64_t kind = field<std::uint8_t>(bytes, KIND_AT);
-    return kind >= KIND_KAFKA_BATCH && kind <= KIND_GAP &&
+    return RecordParts{field<std::uint8_t>(bytes, KIND_AT)}.has_span() &&
            field<std::uint16_t>(bytes, KEY_LENGTH_AT) == SPAN_BYTES;
 }
 
@@ -81,6 +100,14 @@ SeenRecord message_at(SeenRecord head, std::uint64_t sequence) {
     if (head.producer_id != 0) head.producer_seq += sequence - head.sequence;
     head.sequence = sequence;
     return head;
+}
+
+SeenRecord gap_between(const SeenRecord& head, std::uint64_t previous, std::uint64_t next) {
+    SeenRecord gap = message_at(head, next - 1);
+    gap.is_gap = true;
+    gap.is_from_kafka = false;
+    gap.covered_before = next - previous - 2;
+    return gap;
 }
 
 std::vector<SeenRecord> native_messages(const SeenRecord& head, ByteSpan value) {
@@ -94,8 +121,7 @@ std::vector<SeenRecord> native_messages(const SeenRecord& head, ByteSpan value) 
         const ByteSpan payload = reader.bytes(value_bytes);
         SeenRecord& message = messages.emplace_back(message_at(head, next));
         message.is_published = true;
-        message.digest = payload_digest(key.data(), key.size(), payload.data(), payload.size());
-        read_extensions(reader.bytes(extensions_bytes), message);
+        read_content(key, payload, reader.bytes(extensions_bytes), message);
     }
     if (!reader.finished()) messages.clear();
     return messages;
@@ -104,7 +130,14 @@ std::vector<SeenRecord> native_messages(const SeenRecord& head, ByteSpan value) 
 std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
     const auto batch = kafka_wire::decode_stored_batch(value, head.sequence - 1);
     if (!batch || static_cast<std::uint64_t>(batch->end_offset) != head.span.last) return {};
+    if (batch->marker() != kafka_wire::Marker::NONE) {
+        head.is_gap = true;
+        head.marker =
+            batch->marker() == kafka_wire::Marker::COMMIT ? SeenMarker::COMMIT : SeenMarker::ABORT;
+        return {head};
+    }
     head.is_from_kafka = true;
+    head.is_transactional = batch->is_transactional;
     head.span.kafka_checksum = batch->checksum;
     head.span.kafka_bytes = static_cast<std::uint32_t>(batch->size_bytes);
     head.span.is_zstd = batch->codec == kafka_wire::Codec::ZSTD;
@@ -114,11 +147,17 @@ std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
     for (const kafka_wire::Record& record : batch->records) {
         const std::uint64_t sequence = static_cast<std::uint64_t>(record.offset) + 1;
         if (sequence <= previous || sequence > head.span.last) return {};
+        if (sequence > previous + 1) messages.push_back(gap_between(head, previous, sequence));
         previous = sequence;
         SeenRecord& message = messages.emplace_back(message_at(head, sequence));
         message.digest = record.digest();
         message.headers_digest = record.native_headers_digest();
+        message.is_tombstone = !record.value;
+        message.event_unix_ms = record.timestamp_unix_ms;
+        if (record.key) message.key_digest = digest_of_key(as_byte_span(*record.key));
     }
+    if (previous < head.span.last)
+        messages.push_back(gap_between(head, previous, head.span.last + 1));
     return messages;
 }
 
@@ -126,8 +165,8 @@ std::vector<SeenRecord> expand(const SeenRecord& head, std::uint64_t kind, ByteS
     std::vector<SeenRecord> messages;
     if (kind == KIND_KAFKA_BATCH) messages = kafka_messages(head, value);
     if (kind == KIND_NATIVE_BATCH) messages = native_messages(head, value);
-    if (messages.empty() || !messages.back().ends_record())
-        messages.emplace_back(message_at(head, head.span.last)).is_gap = true;
+    if (messages.empty())
+        messages.push_back(gap_between(head, head.sequence - 1, head.span.last + 1));
     return messages;
 }
 
@@ -142,31 +181,49 @@ std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes) {
     if (record_bytes > bytes.size() || record_bytes < value_end) return std::nullopt;
     bytes = bytes.first(record_bytes);
     if (crc32c(bytes.subspan(8)) != field<std::uint32_t>(bytes, 4)) return std::nullopt;
-    const ByteSpan value = bytes.subspan(FIXED_BYTES + key_bytes, value_bytes);
     SeenRecord record;
     record.sequence = field<std::uint64_t>(bytes, 16);
     record.producer_id = field<std::uint64_t>(bytes, 24);
     record.producer_seq = field<std::uint64_t>(bytes, 32);
     record.timestamp_unix_ms = field<std::uint64_t>(bytes, 40);
     record.leader_epoch = field<std::uint32_t>(bytes, 48);
-    const std::uint64_t kind = field<std::uint8_t>(bytes, KIND_AT);
-    record.is_published = kind == 0 || kind == KIND_REPLAY;
-    if (is_spanning_header(bytes)) {
-        record.span = {record.sequence,
-                       record.sequence + field<std::uint64_t>(bytes, FIXED_BYTES) - 1};
-        if (record.span.last < record.sequence) return std::nullopt;
-        return ParsedRecord{record, expand(record, kind, value), value, record_bytes};
+    RecordParts parts{.kind = field<std::uint8_t>(bytes, KIND_AT),
+                      .key = bytes.subspan(FIXED_BYTES, key_bytes),
+                      .value = bytes.subspan(FIXED_BYTES + key_bytes, value_bytes),
+                      .extensions = bytes.subspan(value_end)};
+    if (parts.has_span()) parts.span = ByteReader(parts.key).u64();
+    if (record.sequence + parts.span - 1 < record.sequence) return std::nullopt;
+    ParsedRecord parsed = parse_record_parts(std::move(record), parts);
+    parsed.size_bytes = record_bytes;
+    return parsed;
+}
+
+bool RecordParts::has_span() const {
+    return kind >= KIND_KAFKA_BATCH && kind <= KIND_GAP;
+}
+
+ParsedRecord parse_record_parts(SeenRecord head, const RecordParts& parts) {
+    head.is_published = parts.kind == 0 || parts.kind == KIND_REPLAY;
+    if (parts.has_span()) {
+        head.span = {head.sequence, head.sequence + parts.span - 1};
+        return {head, expand(head, parts.kind, parts.value), parts.value};
     }
-    record.digest =
-        payload_digest(bytes.data() + FIXED_BYTES, key_bytes, value.data(), value.size());
-    if (kind == KIND_DEAD_LETTER) record.death = death_of(value);
-    if (kind == KIND_REPLAY) {
-        const ByteSpan original = original_of(value);
-        record.original_digest =
-            payload_digest(bytes.data() + FIXED_BYTES, key_bytes, original.data(), original.size());
+    if (parts.kind == KIND_DEAD_LETTER) head.death = death_of(parts.value);
+    if (parts.kind == KIND_REPLAY) {
+        const ByteSpan original = original_of(parts.value);
+        head.original_digest =
+            payload_digest(parts.key.data(), parts.key.size(), original.data(), original.size());
     }
-    read_extensions(bytes.subspan(value_end), record);
-    return ParsedRecord{record, {}, value, record_bytes};
+    read_content(parts.key, parts.value, parts.extensions, head);
+    return {std::move(head), {}, parts.value};
+}
+
+const SeenRecord* find_covering(const std::map<std::uint64_t, SeenRecord>& log,
+                                std::uint64_t sequence) {
+    const auto found = log.lower_bound(sequence);
+    if (found == log.end() || found->first - sequence > found->second.covered_before)
+        return nullptr;
+    return &found->second;
 }
 
 std::vector<ByteRange> find_spanning_records(ByteSpan bytes) {

@@ -2,6 +2,8 @@
 // Format: docs/file-formats.md.
 #pragma once
 
+#include <map>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -28,6 +30,22 @@ struct SeenSpan {
     bool operator==(const SeenSpan&) const = default;
 };
 
+enum class SeenMarker : std::uint8_t { NONE, ABORT, COMMIT };
+
+// What parse_chunk needs of a companion's record. The copies of a SeenRecord share it.
+struct ChunkBytes {
+    ByteVector key;
+    ByteVector index;
+    ByteVector values;
+    bool operator==(const ChunkBytes&) const = default;
+};
+struct SharedChunk {
+    std::shared_ptr<const ChunkBytes> bytes = nullptr;
+    bool operator==(const SharedChunk& other) const {
+        return bytes == other.bytes || (bytes && other.bytes && *bytes == *other.bytes);
+    }
+};
+
 // One message.
 struct SeenRecord {
     std::uint64_t sequence = 0;
@@ -42,13 +60,25 @@ struct SeenRecord {
     std::uint64_t headers_digest = 0;           // 0: no headers
     std::optional<std::uint64_t> original_digest = {};  // of a replay without its envelope
     bool is_from_kafka = false;
-    bool is_gap = false;  // it is no message, and only marks the last sequence of its record
+    bool is_gap = false;  // it is no message, but the last of some sequences without one
     SeenSpan span = {};
+    bool is_transactional = false;
+    SeenMarker marker = SeenMarker::NONE;  // a marker is a gap with a producer
+    bool is_tombstone = false;
+    std::uint64_t covered_before = 0;  // the other sequences of a gap
+    std::uint64_t key_digest = 0;      // 0: no key
+    std::int64_t event_unix_ms = 0;    // the timestamp in a Kafka batch
+    SharedChunk chunk = {};
     bool operator==(const SeenRecord&) const = default;
 
     bool is_plain() const { return span.first == 0; }
     bool ends_record() const { return sequence >= span.last; }
+    std::uint64_t first() const { return sequence - covered_before; }
 };
+
+// The message or gap at a sequence; null if the log has neither.
+const SeenRecord* find_covering(const std::map<std::uint64_t, SeenRecord>& log,
+                                std::uint64_t sequence);
 
 std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const std::byte* value,
                              std::size_t value_bytes);
@@ -59,7 +89,7 @@ struct ParsedRecord {
     ByteSpan value = {};
     std::size_t size_bytes = 0;
 
-    // Ascending, and the last one has the record's last sequence.
+    // With its gaps, they cover the record's sequences in order.
     std::span<const SeenRecord> messages() const {
         return expanded.empty() ? std::span(&head, 1) : std::span(expanded);
     }
@@ -67,6 +97,18 @@ struct ParsedRecord {
 };
 // Nothing unless the bytes begin with an intact record. A batch that does not decode has no messages.
 std::optional<ParsedRecord> parse_seen_record(ByteSpan bytes);
+
+struct RecordParts {
+    std::uint8_t kind = 0;
+    std::uint64_t span = 1;
+    ByteSpan key = {};
+    ByteSpan value = {};
+    ByteSpan extensions = {};
+
+    bool has_span() const;
+};
+// head: the record's sequence, producer, timestamp and leader epoch.
+ParsedRecord parse_record_parts(SeenRecord head, const RecordParts& parts);
 
 struct ByteRange {
     std::size_t begin = 0;

@@ -21,7 +21,8 @@ class Host {
     virtual Time now() const = 0;
     // How long the process has been running since its last pause.
     virtual Time awake_for() const = 0;
-    // The last message that is committed and on this broker's disk. Nothing while the log is closed or corrupt.
+    // The last message that is committed, on this broker's disk and before any open transaction.
+    // Nothing while the log is closed or corrupt.
     virtual std::optional<std::uint64_t> readable_end(std::uint64_t topic,
                                                       std::uint64_t partition) const = 0;
     // The last message in this broker's log, committed or not. Nothing as above.
@@ -32,6 +33,9 @@ class Host {
                                           std::uint64_t /*partition*/) const {
         return 0;
     }
+    // Whether a consumer must get any of these sequences.
+    virtual bool has_message(const Place& /*first*/, std::uint64_t /*count*/) const { return true; }
+    virtual bool is_compacted(const Place&) const { return false; }
     virtual bool is_told_to_stop() const { return false; }
     // Also for a reason of its own.
     virtual bool is_stopping() const { return false; }

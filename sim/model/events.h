@@ -195,6 +195,7 @@ struct LedgerEntry {
     std::uint64_t sequence = 0;
     std::uint64_t failures = 0;  // FAIL
     Next next = Next::REDELIVER;
+    std::uint64_t count = 1;  // SKIP
     auto operator<=>(const LedgerEntry&) const = default;
 };
 
@@ -208,6 +209,7 @@ struct Status {
     std::uint64_t acknowledged = 0;
     std::uint64_t dead = 0;
     std::uint64_t parked = 0;
+    std::uint64_t skipped = 0;
     bool operator==(const Status&) const = default;
 };
 

@@ -8,7 +8,7 @@ namespace mortar::sim::model {
 
 void Progress::apply(const LedgerEntry& entry) {
     using enum LedgerEntry::Type;
-    next_first = std::max(next_first, entry.sequence + 1);
+    next_first = std::max(next_first, entry.sequence + entry.count);
     Unsettled& message = unsettled[entry.sequence];
     switch (entry.type) {
         case DELIVER:
@@ -35,10 +35,12 @@ void Progress::apply(const LedgerEntry& entry) {
         case EXPIRED:
             ++expired;
             break;
-        case SKIP:  // PartitionModel reports it instead of recording it
+        case SKIP:
+            skipped += entry.count;
             break;
     }
-    unsettled.erase(entry.sequence);
+    unsettled.erase(unsettled.find(entry.sequence),
+                    unsettled.lower_bound(entry.sequence + entry.count));
 }
 
 std::string Progress::describe() const {

@@ -29,6 +29,7 @@ struct Progress {
     std::uint64_t dead = 0;
     std::uint64_t parked = 0;
     std::uint64_t expired = 0;
+    std::uint64_t skipped = 0;
     std::uint64_t failures = 0;
     std::map<std::uint64_t, Unsettled> unsettled;
 };

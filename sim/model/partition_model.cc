@@ -143,7 +143,8 @@ void PartitionModel::on_delivery(const Delivery& delivery, Time chosen_at) {
                     "D3: LAST announces the final attempt", where, "LAST is {} after {} failures",
                     delivery.is_last, message->failures);
     const auto record = history_.records.find(sequence);
-    context_.expect(record != history_.records.end() && record->second.content == delivery.content,
+    context_.expect(record != history_.records.end() &&
+                        is_same_content(sequence, record->second.content, delivery.content),
                     "L4: a consumer gets what was published, and of a replay the original value",
                     where, "it gets {} bytes, REPLAYED {}", delivery.content.bytes,
                     delivery.content.is_replayed);
@@ -156,6 +157,15 @@ void PartitionModel::on_delivery(const Delivery& delivery, Time chosen_at) {
     message->is_with_owner = true;
     set_state(sequence, *message, State::LEASED);
     journal_->uncommitted.push_back(entry_for(LedgerEntry::Type::DELIVER, sequence));
+}
+
+// Compaction takes the producer from a Kafka record, possibly between two reads.
+bool PartitionModel::is_same_content(std::uint64_t sequence, Content read,
+                                     Content delivered) const {
+    if (read == delivered) return true;
+    Content& earlier = read.producer_id != 0 ? read : delivered;
+    earlier.producer_id = earlier.producer_sequence = 0;
+    return read == delivered && context_.host().is_compacted(place(sequence));
 }
 
 Time PartitionModel::lease_end(const Message& message) const {
@@ -247,7 +257,7 @@ PartitionModel::Verdict PartitionModel::on_settle(const Settle& request) {
     const bool is_overdue =
         !appended_at_.empty() && context_.now() - appended_at_.front() >= COMMIT_PATIENCE;
     if (message == nullptr) {
-        verdict.may_be_read_only = is_overdue && !expiring_.empty();
+        verdict.may_be_read_only = is_overdue && !(expiring_.empty() && skipping_.empty());
         return verdict;
     }
     const bool is_current =
@@ -280,12 +290,16 @@ PartitionModel::Verdict PartitionModel::on_settle(const Settle& request) {
 
 bool PartitionModel::is_being_acknowledged(std::uint64_t sequence) const {
     const auto found = messages_.find(sequence);
-    return found == messages_.end() ? expiring_.contains(sequence) : found->second.is_acknowledged;
+    if (found != messages_.end()) return found->second.is_acknowledged;
+    const auto later = skipping_.upper_bound(sequence);
+    return expiring_.contains(sequence) ||
+           (later != skipping_.begin() && sequence < std::prev(later)->second);
 }
 
 std::uint64_t PartitionModel::committed_floor() const {
-    if (!expiring_.empty()) return floor_before_expiry_;
-    return (messages_.empty() ? next_first_ : messages_.begin()->first) - 1;
+    const std::uint64_t lowest = messages_.empty() ? next_first_ : messages_.begin()->first;
+    const std::uint64_t floor = expiring_.empty() ? lowest - 1 : floor_before_expiry_;
+    return skipping_.empty() ? floor : std::min(floor, skipping_.begin()->first - 1);
 }
 
 void PartitionModel::on_expired(const LedgerEntry& entry) {
@@ -304,12 +318,38 @@ void PartitionModel::on_expired(const LedgerEntry& entry) {
     appended_at_.push_back(context_.now());
 }
 
+void PartitionModel::on_skipped(const LedgerEntry& entry) {
+    const std::uint64_t end = entry.sequence + entry.count;
+    context_.expect(entry.sequence <= next_first_ &&
+                        !context_.host().has_message(place(entry.sequence), entry.count),
+                    "D10: only a sequence without a message is skipped", place(entry.sequence),
+                    "{} are skipped from here, and {} is next", entry.count, next_first_);
+    for (std::uint64_t sequence = entry.sequence; sequence < std::min(end, next_first_);
+         ++sequence) {
+        Message* message = find(sequence);
+        const bool is_idle = message != nullptr &&
+                             (message->state == State::READY || message->state == State::BACKOFF ||
+                              (moving_ == sequence && message->is_intent_committed));
+        if (!context_.expect(is_idle, "D10: a message is not skipped while a consumer has it",
+                             place(sequence), "it is {}",
+                             message == nullptr ? "settled" : name_of(message->state)))
+            return;
+        if (moving_ == sequence) moving_.reset();
+        set_state(sequence, *message, State::SETTLING);
+        messages_.erase(sequence);
+    }
+    next_first_ = std::max(next_first_, end);
+    skipping_[entry.sequence] = end;
+    journal_->uncommitted.push_back(entry);
+    appended_at_.push_back(context_.now());
+}
+
 bool PartitionModel::on_appended(const LedgerEntry& entry) {
     using enum LedgerEntry::Type;
-    // The workloads that the model follows leave no gaps.
-    if (!context_.expect(entry.type != SKIP, "D10: only a sequence without a message is skipped",
-                         place(entry.sequence), "it has one"))
+    if (entry.type == SKIP) {
+        on_skipped(entry);
         return false;
+    }
     if (entry.type == EXPIRED) {
         on_expired(entry);
         return false;
@@ -360,7 +400,7 @@ void PartitionModel::on_committed() {
                     "D1, D4: an ACK or a failure counts only after a majority has synced it",
                     place(entry.sequence), "too few disks hold the entry of type {}",
                     static_cast<int>(entry.type));
-    if (expiring_.erase(entry.sequence) > 0) return;
+    if (expiring_.erase(entry.sequence) > 0 || skipping_.erase(entry.sequence) > 0) return;
     Message& message = messages_.at(entry.sequence);
     if (entry.type == INTENT) {
         message.is_intent_committed = true;
@@ -491,16 +531,19 @@ void PartitionModel::check_status(const Status& reported) const {
                   .unsettled = messages_.size(),
                   .acknowledged = committed.acknowledged,
                   .dead = committed.dead,
-                  .parked = committed.parked};
+                  .parked = committed.parked,
+                  .skipped = committed.skipped};
+    for (const auto& [first, end] : skipping_)
+        status.skipped += end - first;
     for (const auto& [sequence, message] : messages_)
         status.in_flight += message.state == State::LEASED ? 1 : 0;
     const auto describe = [is_equal = status == reported](const Status& each) {
         if (is_equal) return std::string();
         return fmt::format(
             "ack_floor {}, next {}, {} in flight, {} to redeliver, {} unsettled, {} acknowledged, "
-            "{} dead, {} parked",
+            "{} dead, {} parked, {} skipped",
             each.ack_floor, each.next_first, each.in_flight, each.to_redeliver, each.unsettled,
-            each.acknowledged, each.dead, each.parked);
+            each.acknowledged, each.dead, each.parked, each.skipped);
     };
     context_.expect(status == reported, "E1: a leader reports the true state of a group", place(),
                     "{} instead of {}", describe(reported), describe(status));

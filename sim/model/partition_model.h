@@ -38,7 +38,7 @@ class PartitionModel {
     };
     // From the owner. The request takes effect with the ledger entry that follows, unless it is PROGRESS.
     Verdict on_settle(const Settle& request);
-    // An ACK for the message, or its expiry, waits for its commit.
+    // An ACK for the message, its expiry or its SKIP waits for its commit.
     bool is_being_acknowledged(std::uint64_t sequence) const;
     // Returns whether the entry is that of the latest on_settle.
     bool on_appended(const LedgerEntry& entry);
@@ -98,6 +98,8 @@ class PartitionModel {
     LedgerEntry failure_of(std::uint64_t sequence, const Message& message, Next next) const;
     std::uint64_t committed_floor() const;
     void on_expired(const LedgerEntry& entry);
+    void on_skipped(const LedgerEntry& entry);
+    bool is_same_content(std::uint64_t sequence, Content read, Content delivered) const;
     void on_move_entry(const LedgerEntry& entry, Message& message);
     bool is_dead_letter_topic() const { return group_.topic % 2 == 0; }
 
@@ -114,6 +116,7 @@ class PartitionModel {
     std::set<std::uint64_t> backing_off_;
     std::set<std::uint64_t> expiring_;  // until that is committed
     std::uint64_t floor_before_expiry_ = 0;
+    std::map<std::uint64_t, std::uint64_t> skipping_;  // first and end of each uncommitted SKIP
     std::optional<std::uint64_t> moving_;
     std::optional<LedgerEntry> requested_;  // by the latest on_settle
 

@@ -215,7 +215,7 @@ const Partition* DeliveryTap::intact_log(std::uint64_t topic, std::uint64_t part
 std::optional<std::uint64_t> DeliveryTap::readable_end(std::uint64_t topic,
                                                        std::uint64_t partition) const {
     const Partition* log = intact_log(topic, partition);
-    return log == nullptr ? std::nullopt : std::optional(log->readable_seq().value);
+    return log == nullptr ? std::nullopt : std::optional(log->stable_seq().value);
 }
 
 std::optional<std::uint64_t> DeliveryTap::log_end(std::uint64_t topic,
@@ -225,7 +225,17 @@ std::optional<std::uint64_t> DeliveryTap::log_end(std::uint64_t topic,
 }
 
 std::uint64_t DeliveryTap::trimmed_through(std::uint64_t topic, std::uint64_t partition) const {
-    return shared_.trimmed_through(partition_key_of(topic, partition)).value;
+    return shared_.world.trimmed_through(partition_key_of(topic, partition)).value;
+}
+
+bool DeliveryTap::has_message(const model::Place& first, std::uint64_t count) const {
+    return !shared_.world.is_gap(partition_key_of(first.topic, first.partition), first.sequence,
+                                 first.sequence + count - 1);
+}
+
+bool DeliveryTap::is_compacted(const model::Place& place) const {
+    return place.sequence <=
+           shared_.world.compacted_through(partition_key_of(place.topic, place.partition)).value;
 }
 
 bool DeliveryTap::has_just_revoked() const {

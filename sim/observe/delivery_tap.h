@@ -21,7 +21,7 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
         model::History history;
         DurableLedger ledger;
         std::function<void(const char* rule, Seen seen)> on_violation;
-        std::function<Sequence(PartitionKey)> trimmed_through;
+        const WorldView& world;
     };
     DeliveryTap(BrokerNode& broker, Shared& shared)
         : broker_(broker), node_(broker.node()), shared_(shared) {}
@@ -67,6 +67,8 @@ class DeliveryTap final : public DeliveryObserver, private model::Host {
     std::optional<std::uint64_t> log_end(std::uint64_t topic,
                                          std::uint64_t partition) const override;
     std::uint64_t trimmed_through(std::uint64_t topic, std::uint64_t partition) const override;
+    bool has_message(const model::Place& first, std::uint64_t count) const override;
+    bool is_compacted(const model::Place& place) const override;
     bool is_told_to_stop() const override { return broker_.stopping; }
     bool is_stopping() const override { return broker_.stopping || !broker_.is_ready(); }
     bool has_just_revoked() const override;

@@ -41,7 +41,8 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
             entry.type = EXPIRED;
             count = reader.u64();
         }
-        if (entry.type == INTENT || entry.type == SKIP) (void)reader.u64();
+        if (entry.type == INTENT) (void)reader.u64();
+        if (entry.type == SKIP) entry.count = reader.u64();
         if (entry.type == FAIL) {
             entry.failures = reader.u16();
             entry.next = static_cast<model::Next>(reader.u8());

@@ -27,8 +27,8 @@ std::optional<PartitionKey> log_of_path(const std::string& path) {
 
 void LogViews::note(const Broker& broker) {
     keys_.clear();
-    kafka_offsets_topic_ = broker.catalog().kafka_offsets_topic();
     for (const auto& [topic_id, topic] : broker.catalog().topics()) {
+        if (topic.is_internal()) internal_topics_.insert(topic_id);
         for (std::uint16_t p = 0; p < topic.partition_count; ++p)
             keys_.push_back({topic_id, PartitionIndex(p)});
     }
@@ -70,7 +70,7 @@ Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
     }
     std::uint64_t through = 0;
     for (const auto& [sequence, record] : durable_copy(broker, key).log.records()) {
-        if (sequence != through + 1) break;
+        if (record.first() != through + 1) break;
         through = sequence;
     }
     return Sequence(through);
@@ -86,7 +86,7 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
             what_others_hold(broker, key, records->empty() ? 0 : records->rbegin()->first);
         Records records_with_more;
         std::vector<SeenRecord> found_with_more;
-        const bool is_internal = key.topic_id == kafka_offsets_topic_;
+        const bool is_internal = internal_topics_.contains(key.topic_id);
         if (!more.empty() || is_internal) {
             records_with_more = *records;
             found_with_more = *found;
@@ -116,21 +116,21 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
     for (const auto& other : brokers_) {
         if (other.get() == &broker || is_rotten(*other, key)) continue;
         others.push_back(&durable_copy(*other, key).log.records());
-        if (!others.back()->contains(last_sequence + 1)) return {};
+        if (find_covering(*others.back(), last_sequence + 1) == nullptr) return {};
     }
     if (others.empty()) return {};
     std::vector<SeenRecord> held_by_all;
-    for (std::uint64_t next = last_sequence + 1;; ++next) {
+    for (std::uint64_t next = last_sequence + 1;; next = held_by_all.back().sequence + 1) {
         for (const Records* other : others) {
-            const auto held = other->find(next);
+            const SeenRecord* held = find_covering(*other, next);
             const bool is_of_the_term =
-                held != other->end() && held->second.leader_epoch == view.leader_epoch.value;
-            MORTAR_SOMETIMES(held != other->end() && !is_of_the_term,
+                held != nullptr && held->leader_epoch == view.leader_epoch.value;
+            MORTAR_SOMETIMES(held != nullptr && !is_of_the_term,
                              "observer: a follower holds a stale record beyond the leader's end");
             if (!is_of_the_term) return held_by_all;
         }
         MORTAR_SOMETIMES(others.size() == 1, "observer: only one intact follower shows a record");
-        held_by_all.push_back(others.front()->at(next));
+        held_by_all.push_back(*find_covering(*others.front(), next));
     }
 }
 

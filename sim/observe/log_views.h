@@ -66,7 +66,7 @@ class LogViews {
     const Brokers& brokers_;
     std::vector<std::unique_ptr<Checker>>& checkers_;
     std::vector<PartitionKey> keys_;
-    TopicId kafka_offsets_topic_;
+    std::set<TopicId> internal_topics_;
     std::map<PartitionKey, Sequence> last_sequences_;
     mutable std::map<std::tuple<std::size_t, Reader, PartitionKey>, Copy> copies_;
 };

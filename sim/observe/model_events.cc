@@ -138,7 +138,8 @@ model::LedgerEntry to_model(const LedgerEvent& event) {
             event.key.partition.value,
             event.first.value,
             event.number,
-            static_cast<model::Next>(event.mark)};
+            static_cast<model::Next>(event.mark),
+            type == LedgerEventType::SKIP ? event.count : 1};
 }
 
 model::Progress to_model(const Cursor& cursor) {
@@ -148,6 +149,7 @@ model::Progress to_model(const Cursor& cursor) {
     progress.dead = cursor.counts().dead;
     progress.parked = cursor.counts().parked;
     progress.expired = cursor.counts().expired;
+    progress.skipped = cursor.counts().skipped;
     progress.failures = cursor.counts().retries;
     for (const UnsettledRun& run : cursor.unsettled()) {
         for (std::uint32_t i = 0; i < run.count; ++i) {

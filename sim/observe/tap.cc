@@ -45,8 +45,10 @@ Result<void> check_query_result(const QueryRequest& request, ByteSpan result) {
         return without_value(wire::decode_list_result(result, list->subject));
     if (std::holds_alternative<wire::Locate>(request))
         return without_value(wire::decode_locate_result(result));
-    if (std::holds_alternative<wire::Read>(request))
-        return without_value(wire::decode_read_result(result));
+    if (const auto* read = std::get_if<wire::Read>(&request)) {
+        return read->passes_gaps ? without_value(wire::decode_read_result_with_gaps(result))
+                                 : without_value(wire::decode_read_result(result));
+    }
     return without_value(wire::decode_seek_result(result));
 }
 

@@ -5,6 +5,7 @@
 namespace mortar::sim {
 
 void TrimWatch::look() {
+    if (is_reading_) return;
     const WorkScope unmetered(nullptr);  // a checker may ask from a broker's fiber
     for (const auto& broker : brokers_) {
         std::uint64_t& ready_life = ready_lives_[broker->index()];
@@ -17,14 +18,18 @@ void TrimWatch::look() {
         MORTAR_SOMETIMES(has_news && !broker->is_ready(),
                          "observer: a trim is first seen on a stopping broker");
     }
+    looked_at_ = brokers_.front()->node().world().now();
 }
 
 bool TrimWatch::read_catalog(const Catalog& catalog) {
+    is_reading_ = true;
     if (catalog.last_mutation() > newest_mutation_) {
         newest_mutation_ = catalog.last_mutation();
         topics_.clear();
         for (const auto& entry : catalog.topics())
             topics_.push_back(entry.first);
+        for (const auto& entry : catalog.topics())
+            read_compaction(entry.second);
     }
     bool has_news = false;
     for (const auto& [topic_id, topic] : catalog.topics()) {
@@ -37,7 +42,35 @@ bool TrimWatch::read_catalog(const Catalog& catalog) {
                 checker->on_trim_committed(topic.name, log, committed_[log]);
         }
     }
+    is_reading_ = false;
     return has_news;
+}
+
+void TrimWatch::read_compaction(const Topic& topic) {
+    const TopicId companion = topic.compaction.companion;
+    if (topic.settings.empty() && companion == TopicId(0)) return;
+    for (auto& checker : checkers_)
+        checker->on_topic_settings(topic.topic_id, topic.settings, companion);
+    for (std::size_t i = 0; i < topic.compaction.partitions.size(); ++i) {
+        const PartitionCompaction& state = topic.compaction.partitions[i];
+        const PartitionIndex index(static_cast<std::uint16_t>(i));
+        CompactionSwitch& step = switches_[{topic.topic_id, index}];
+        if (step.last_chunk == state.pass_last && step.through == state.log_through) continue;
+        step = {.log = {topic.topic_id, index},
+                .companion = {companion, index},
+                .last_chunk = state.pass_last,
+                .through = state.log_through,
+                .trimmed = topic.retention.trimmed_through(i),
+                .not_before = looked_at_};
+        for (auto& checker : checkers_)
+            checker->on_compacted(step);
+    }
+}
+
+Sequence TrimWatch::compacted(PartitionKey log) {
+    look();
+    const auto found = switches_.find(log);
+    return found == switches_.end() ? Sequence(0) : found->second.through;
 }
 
 Sequence TrimWatch::committed(PartitionKey log) {

@@ -1,4 +1,4 @@
-// TrimWatch tells the checkers what retention removes, and keeps those records, so that every log still looks whole to them.
+// TrimWatch tells the checkers what retention and compaction remove, and keeps those records, so that every log still looks whole to them.
 #pragma once
 
 #include <map>
@@ -22,6 +22,8 @@ class TrimWatch {
     void look();
     // The last record whose removal some broker has applied.
     Sequence committed(PartitionKey log);
+    // The same for its move to the companion.
+    Sequence compacted(PartitionKey log);
     // Of a topic that once existed: whether some broker has applied its deletion.
     bool is_deleted(TopicId topic_id);
     // The broker may not be ready, and may die before the next look.
@@ -32,12 +34,16 @@ class TrimWatch {
   private:
     // True if it has a trim that was not known.
     bool read_catalog(const Catalog& catalog);
+    void read_compaction(const Topic& topic);
 
     const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
     const WorldView& world_;
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
+    std::map<PartitionKey, CompactionSwitch> switches_;  // the latest
+    MonoTime looked_at_;
+    bool is_reading_ = false;  // the checkers' questions then start no further look
     // Of the newest catalog that was read.
     MutationId newest_mutation_;
     std::vector<TopicId> topics_;  // ascending

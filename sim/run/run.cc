@@ -13,6 +13,7 @@
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/compaction_checker.h"
 #include "sim/checkers/disk_checkers.h"
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
@@ -86,6 +87,7 @@ class Run {
         add_disk_checker(make_block_checker(state_.params, state_.violations));
         add_disk_checker(make_order_checker(state_.view, state_.violations));
         add_disk_checker(make_format_checker(state_.violations));
+        add_disk_checker(make_switch_checker(state_.view, state_.durable_logs, state_.violations));
         if (!state_.is_cluster()) return;
         add_disk_checker(make_mark_checker(state_.violations));
         add_disk_checker(make_corruption_checker(state_.violations));

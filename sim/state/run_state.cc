@@ -5,6 +5,7 @@
 #include "sim/base/phases.h"
 #include "sim/checkers/admin_checker.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/compaction_checker.h"
 #include "sim/checkers/kafka_checkers.h"
 #include "sim/checkers/retention_checker.h"
 #include "sim/state/fault_plan.h"
@@ -35,6 +36,9 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
         view.durable.push_back(brokers.back()->durable_image());
     }
     view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
+    view.compacted_through = std::bind_front(&TrimWatch::compacted, &trims);
+    view.first_message = std::bind_front(&LogHistory::first_message, &history);
+    view.first_unstable = std::bind_front(&LogHistory::first_unstable, &history);
     view.may_be_deleted = [this](TopicId topic_id) { return trims.is_deleted(topic_id); };
     view.has_disk_error = [this](std::size_t broker) {
         const InjectedErrors& injected = brokers[broker]->node().disk().injected_errors();
@@ -46,9 +50,10 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
             return broker->is_ready() && broker->broker()->catalog().features().clock_steps;
         });
     };
-    checkers = make_checkers(view, violations);
+    checkers = make_checkers(view, violations, durable_logs);
+    checkers.push_back(make_compaction_checker(view, world, history, violations));
     checkers.push_back(std::make_unique<RetentionChecker>(view, world, violations));
-    checkers.push_back(make_boundary_checker(violations));
+    checkers.push_back(make_boundary_checker(view, violations));
     checkers.push_back(make_admin_checker(brokers, view, violations));
     auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
     removals = removal.get();

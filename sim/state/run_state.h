@@ -10,6 +10,7 @@
 #include "sim/base/run_options.h"
 #include "sim/base/run_report.h"
 #include "sim/checkers/removal_checker.h"
+#include "sim/observe/log_history.h"
 #include "sim/observe/rare_watch.h"
 #include "sim/observe/trim_watch.h"
 #include "sim/trace/trace_probe.h"
@@ -58,6 +59,8 @@ struct RunState {
     RareWatch rare_watch;
     std::vector<std::unique_ptr<Checker>> checkers;
     TrimWatch trims{brokers, view, checkers};
+    std::shared_ptr<DurableLogs> durable_logs = std::make_shared<DurableLogs>(view.durable);
+    LogHistory history{view, trims.records(), durable_logs};
     RemovalChecker* removals = nullptr;  // among the checkers
     std::deque<std::string> story;
     std::string harness_fault;

@@ -195,7 +195,7 @@ TEST_F(KafkaCheckers, report_a_fetched_record_that_was_purged) {
 }
 
 TEST_F(KafkaCheckers, report_a_high_watermark_inside_a_record) {
-    checkers.push_back(make_boundary_checker(violations));
+    checkers.push_back(make_boundary_checker(view, violations));
     send(first);
     fetch(1, 1);
     store_as_one_record(first);
@@ -204,7 +204,7 @@ TEST_F(KafkaCheckers, report_a_high_watermark_inside_a_record) {
 
 TEST_F(KafkaCheckers, report_records_that_overlap) {
     checkers.clear();
-    checkers.push_back(make_boundary_checker(violations));
+    checkers.push_back(make_boundary_checker(view, violations));
     store_as_one_record(first);
     EXPECT_EQ(broken(), "");
     log.erase(2);

@@ -23,8 +23,9 @@ class PeerChecker : public ::testing::Test {
         for (auto& files : files_)
             world_.durable.push_back(image_of(files));
         if (NUMBER == 25) checker_ = make_vote_checker(world_, violations_);
-        for (const auto make : {make_checkers, make_election_checkers}) {
-            for (auto& checker : make(world_, violations_)) {
+        for (auto& checkers : std::array{make_checkers(world_, violations_),
+                                         make_election_checkers(world_, violations_)}) {
+            for (auto& checker : checkers) {
                 if (checker->number() == NUMBER) checker_ = std::move(checker);
             }
         }

@@ -61,7 +61,12 @@ inline constexpr std::int16_t UNSUPPORTED_FOR_MESSAGE_FORMAT = 43;
 inline constexpr std::int16_t POLICY_VIOLATION = 44;
 inline constexpr std::int16_t OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
 inline constexpr std::int16_t INVALID_PRODUCER_EPOCH = 47;
+inline constexpr std::int16_t INVALID_TXN_STATE = 48;
+inline constexpr std::int16_t INVALID_PRODUCER_ID_MAPPING = 49;
+inline constexpr std::int16_t INVALID_TRANSACTION_TIMEOUT = 50;
+inline constexpr std::int16_t CONCURRENT_TRANSACTIONS = 51;
 inline constexpr std::int16_t TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53;
+inline constexpr std::int16_t OPERATION_NOT_ATTEMPTED = 55;
 inline constexpr std::int16_t KAFKA_STORAGE_ERROR = 56;
 inline constexpr std::int16_t SASL_AUTHENTICATION_FAILED = 58;
 inline constexpr std::int16_t NON_EMPTY_GROUP = 68;
@@ -77,7 +82,11 @@ inline constexpr std::int16_t FENCED_INSTANCE_ID = 82;
 inline constexpr std::int16_t ELECTION_NOT_NEEDED = 84;
 inline constexpr std::int16_t GROUP_SUBSCRIBED_TO_TOPIC = 86;
 inline constexpr std::int16_t INVALID_RECORD = 87;
+inline constexpr std::int16_t UNSTABLE_OFFSET_COMMIT = 88;
+inline constexpr std::int16_t PRODUCER_FENCED = 90;
 inline constexpr std::int16_t UNKNOWN_TOPIC_ID = 100;
+inline constexpr std::int16_t TRANSACTIONAL_ID_NOT_FOUND = 105;
+inline constexpr std::int16_t TRANSACTION_ABORTABLE = 120;
 
 inline bool is_produce_retried(std::int16_t error) {
     return error == UNKNOWN_TOPIC_OR_PARTITION || error == NOT_LEADER_OR_FOLLOWER ||
@@ -94,6 +103,8 @@ inline constexpr std::int32_t MAY_ALTER = 1 << 7;
 inline constexpr std::int32_t MAY_DESCRIBE = 1 << 8;
 inline constexpr std::int32_t MAY_DESCRIBE_CONFIGS = 1 << 10;
 inline constexpr std::int32_t MAY_ALTER_CONFIGS = 1 << 11;
+
+inline constexpr std::int8_t READ_COMMITTED = 1;  // an isolation level
 
 // The special times of ListOffsets.
 inline constexpr std::int64_t LATEST_TIME = -1;
@@ -124,6 +135,13 @@ struct PartitionError {
     std::int32_t index = 0;
     std::int16_t error = 0;
     void code(Coder& io) { io(index, error); }
+};
+
+struct ProducerEpoch {
+    std::int64_t id = -1;
+    std::int16_t epoch = -1;
+    auto operator<=>(const ProducerEpoch&) const = default;
+    void code(Coder& io) { io(id, epoch); }
 };
 
 struct Endpoint {

@@ -264,9 +264,10 @@ struct OffsetFetch {
         }
     };
     std::vector<Asked> groups = {};
+    bool requires_stable = false;
     void code(Coder& io) {
         io.batch(8, groups);
-        io.unused<bool>(7);  // require stable
+        io.since(7, requires_stable);
     }
 };
 

@@ -118,15 +118,16 @@ struct InitProducerId {
     };
     NullableString transactional_id = {};
     std::int32_t transaction_timeout_ms = INT32_MAX;
+    ProducerEpoch previous = {};
     void code(Coder& io) {
         io(transactional_id, transaction_timeout_ms);
-        io.unused<std::int64_t>(3, -1);  // previous id
-        io.unused<std::int16_t>(3, -1);  // previous epoch
+        io.since(3, previous);
     }
 };
 
 struct Produce {
     static constexpr Api API = {"Produce", 0, 3, 13, 9, 13};
+    static constexpr int KIP_890_SINCE = 12;
     struct Partition {
         std::int32_t index = 0;
         ByteVector batches = {};
@@ -159,10 +160,8 @@ struct Produce {
     std::int16_t acks = -1;
     std::int32_t timeout_ms = 0;
     Topics<Partition> topics = {};
-    void code(Coder& io) {
-        io.unused<NullableString>(3);  // transactional id
-        io(acks, timeout_ms, topics);
-    }
+    NullableString transactional_id = {};
+    void code(Coder& io) { io(transactional_id, acks, timeout_ms, topics); }
 };
 
 struct Fetch {
@@ -195,10 +194,11 @@ struct Fetch {
         ByteVector batches = {};
         std::int64_t start_offset = -1;
         std::int32_t preferred_replica = -1;
+        std::vector<Aborted> aborted = {};
         void code(Coder& io) {
             io(index, error, high_watermark, last_stable_offset);
             io.since(5, start_offset);
-            io.unused<std::vector<Aborted>>(4);
+            io(aborted);
             io.since(11, preferred_replica);
             io(batches);
         }
@@ -262,9 +262,10 @@ struct ListOffsets {
         }
     };
     Topics<Partition> topics = {};
+    std::int8_t isolation_level = 0;
     void code(Coder& io) {
         io.unused<std::int32_t>(0, -1);  // replica id
-        io.unused<std::int8_t>(2);       // isolation level
+        io.since(2, isolation_level);
         io(topics);
         io.unused<std::int32_t>(10, 30'000);  // timeout
     }

@@ -15,6 +15,8 @@ constexpr std::size_t UNCHECKED_BYTES = 9;      // leader epoch, magic and check
 constexpr std::uint8_t BATCH_MAGIC = 2;
 constexpr std::uint16_t COMPRESSION_BITS = 7;
 constexpr std::uint16_t LOG_APPEND_TIME_BIT = 8;
+constexpr std::uint16_t TRANSACTIONAL_BIT = 16;
+constexpr std::uint16_t CONTROL_BIT = 32;
 
 void write_signed(ByteWriter& writer, std::int64_t value) {
     auto rest = (static_cast<std::uint64_t>(value) << 1) ^ static_cast<std::uint64_t>(value >> 63);
@@ -147,6 +149,14 @@ std::optional<std::uint64_t> Record::headers_digest() const {
     return native_headers_digest();
 }
 
+Marker Batch::marker() const {
+    if (!is_control || !is_transactional || producer_id < 0 || count() != 1) return Marker::NONE;
+    ByteReader key(bytes_or_empty(records.front().key));
+    const std::uint32_t version_and_type = key.u32();
+    if (!key.finished() || version_and_type > 1) return Marker::NONE;
+    return version_and_type == 1 ? Marker::COMMIT : Marker::ABORT;
+}
+
 ProducerId Batch::stored_id() const {
     return ProducerId(producer_id < 0 ? 0 : static_cast<std::uint64_t>(producer_id));
 }
@@ -162,7 +172,8 @@ ByteVector encode_batch(const Batch& batch) {
     const auto latest = std::ranges::max_element(batch.records, {}, &Record::timestamp_unix_ms);
     ByteVector checked;
     ByteWriter body(checked);
-    body.u16(static_cast<std::uint16_t>(batch.codec));
+    body.u16(static_cast<std::uint16_t>(static_cast<int>(batch.codec) |
+                                        (batch.is_transactional ? TRANSACTIONAL_BIT : 0)));
     body.u32(static_cast<std::uint32_t>(batch.records.size() - 1));
     body.u64(static_cast<std::uint64_t>(first.timestamp_unix_ms));
     body.u64(static_cast<std::uint64_t>(
@@ -200,6 +211,8 @@ std::optional<Batch> decode_stored_batch(ByteSpan bytes, std::uint64_t base_offs
     batch.size_bytes = BATCH_PREFIX_BYTES + UNCHECKED_BYTES + reader.remaining();
     const std::uint16_t attributes = reader.u16();
     batch.codec = static_cast<Codec>(attributes & COMPRESSION_BITS);
+    batch.is_transactional = (attributes & TRANSACTIONAL_BIT) != 0;
+    batch.is_control = (attributes & CONTROL_BIT) != 0;
     batch.end_offset = static_cast<std::int64_t>(base_offset + reader.u32() + 1);
     const std::uint64_t base_time = reader.u64();
     const auto max_time = static_cast<std::int64_t>(reader.u64());

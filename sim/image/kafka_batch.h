@@ -32,6 +32,8 @@ struct Record {
 // Mistakes of real producers, which a broker corrects.
 enum class Flaw : std::uint8_t { NONE, NO_LATEST_TIME, NO_OFFSETS };
 
+enum class Marker : std::uint8_t { NONE, ABORT, COMMIT };
+
 struct Batch {
     std::int64_t producer_id = -1;  // -1: not idempotent
     std::int16_t producer_epoch = -1;
@@ -39,6 +41,7 @@ struct Batch {
     std::vector<Record> records = {};
     Codec codec = Codec::NONE;
     Flaw flaw = Flaw::NONE;  // for encode_batch
+    bool is_transactional = false;
 
     // These are only of a decoded batch.
     std::int32_t leader_epoch = -1;
@@ -46,8 +49,11 @@ struct Batch {
     std::int64_t end_offset = 0;  // by its header, even if it lacks records
     std::uint32_t checksum = 0;   // stands for all that a broker stores of it
     std::size_t size_bytes = 0;   // on the wire
+    bool is_control = false;
 
     std::size_t count() const { return records.size(); }
+    // NONE also for a control batch without a producer, which stands for a gap.
+    Marker marker() const;
     // What the log holds as producer_id and producer_seq of the record with this index.
     ProducerId stored_id() const;
     ProducerSeq stored_seq(std::size_t index) const;

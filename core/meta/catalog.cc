@@ -131,8 +131,12 @@ Result<void> Catalog::validate(const MutationBody& body) const {
 }
 
 Result<void> Catalog::check(const TopicCreated& body) const {
-    if (body.name != KAFKA_OFFSETS_TOPIC || !features().kafka)
+    const std::optional<TopicId> source_id = source_of_companion(body.name);
+    if (source_id) {
+        MORTAR_TRY(check_companion(body, *source_id));
+    } else if (body.name != KAFKA_OFFSETS_TOPIC || !features().kafka) {
         MORTAR_TRY(check_topic_name(body.name, false));
+    }
     if (!body.settings.empty()) MORTAR_TRY(check_settings(body.settings));
     if (body.settings.empty() && body.policy != RetentionPolicy{})
         return make_error(ErrorCode::INVALID_ARGUMENT, "a new topic's policy needs settings");
@@ -147,7 +151,7 @@ Result<void> Catalog::check(const TopicCreated& body) const {
             ErrorCode::TOPIC_EXISTS_MISMATCH,
             "the topic exists with " + std::to_string(topic->partition_count) + " partitions");
     }
-    if (topics_.size() / 2 >= TOPIC_PAIR_COUNT_MAX)
+    if (!source_id && topics_.size() / 2 - companion_count_ >= TOPIC_PAIR_COUNT_MAX)
         return make_error(ErrorCode::QUOTA_EXCEEDED,
                           "a cluster has at most 32767 topics at a time");
     if (is_long(next_topic_id()) && !features().long_topic_ids) {
@@ -166,6 +170,8 @@ Result<void> Catalog::check(const TopicDeleted& body) const {
     if (topic->is_twin()) {
         return make_error(ErrorCode::INVALID_TOPIC, "dead letters are deleted with their topic");
     }
+    if (topics_.contains(topic->companion_of))
+        return make_error(ErrorCode::INVALID_TOPIC, "a companion is deleted after its source");
     return {};
 }
 
@@ -347,11 +353,13 @@ void Catalog::take(const Mutation&, const LedgerEnded& body) {
 }
 
 void Catalog::insert_pair(Topic source) {
-    if (source.is_internal()) kafka_offsets_topic_ = source.topic_id;
+    if (source.name == KAFKA_OFFSETS_TOPIC) kafka_offsets_topic_ = source.topic_id;
     Topic twin = source;
     twin.topic_id = source.topic_id.next();
     twin.name.append(DLQ_SUFFIX);
     twin.settings.clear();
+    source.cleanup = cleanup_policy(source.settings);
+    link_companion(source);
     MORTAR_ASSERT(!source.is_twin());
     MORTAR_ASSERT(twin.is_twin());
     for (Topic* topic : {&source, &twin}) {
@@ -371,6 +379,7 @@ void Catalog::insert_group(ConsumerGroup group) {
 void Catalog::remove_topic(TopicId topic_id) {
     const auto at = topics_.find(topic_id);
     MORTAR_ASSERT(at != topics_.end());
+    if (at->second.is_companion()) --companion_count_;
     topic_by_name_.erase(at->second.name);
     topics_.erase(at);
 }
@@ -477,6 +486,7 @@ void Catalog::encode(ByteVector& into, ByteSpan annex) const {
         writer.id(topic.created_by);
         writer.id(topic.created_epoch);
         if (has_settings) encode_settings(writer, topic.settings);
+        if (topic.is_companion()) encode_compaction(writer, topic);
     }
     writer.u32(static_cast<std::uint32_t>(groups_.size()));
     for (const auto& [group_id, group] : groups_) {
@@ -566,10 +576,14 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     topic.created_epoch = reader.id<LeaderEpoch>();
     if (has_settings) topic.settings = decode_settings(reader);
     if (reader.failed()) return damaged("the state ends within a topic");
+    const std::optional<TopicId> source_id = source_of_companion(topic.name);
+    if (source_id && !decode_compaction(reader, topic, *source_id))
+        return damaged("the state holds impossible compaction");
     const bool ascending = topics_.empty() || topics_.rbegin()->first < topic.topic_id;
     const bool sound =
         ascending && !topic.is_twin() && was_given_out(topic.topic_id) &&
-        (topic.name == KAFKA_OFFSETS_TOPIC || check_topic_name(topic.name, false).ok()) &&
+        (source_id || topic.name == KAFKA_OFFSETS_TOPIC ||
+         check_topic_name(topic.name, false).ok()) &&
         has_settings != topic.settings.empty() && has_added == (topic.added_count > 0) &&
         topic.partition_count > topic.added_count && topic.partition_count <= PARTITION_COUNT_MAX &&
         topic.created_by <= last_mutation_ && topic.created_epoch <= last_leader_epoch_ &&

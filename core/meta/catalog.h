@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/cleanup_policy.h"
 #include "core/base/features.h"
 #include "core/base/ids.h"
 #include "core/base/result.h"
@@ -28,6 +29,7 @@
 #include "core/meta/acl_table.h"
 #include "core/meta/group_id_pool.h"
 #include "core/meta/token_table.h"
+#include "core/meta/topic_compaction.h"
 #include "core/meta/topic_ids.h"
 #include "core/meta/topic_retention.h"
 #include "core/meta/user_table.h"
@@ -38,7 +40,7 @@ inline constexpr std::uint16_t PARTITION_COUNT_MAX = 1024;
 inline constexpr std::size_t TOPIC_NAME_BYTES_MAX =
     251;  // its twin "<name>.dlq" is a name of at most 255
 inline constexpr std::size_t GROUP_NAME_BYTES_MAX = 255;
-inline constexpr std::size_t TOPIC_PAIR_COUNT_MAX = 32767;  // at a time
+inline constexpr std::size_t TOPIC_PAIR_COUNT_MAX = 32767;  // at a time, without companions
 inline constexpr std::size_t GROUP_COUNT_MAX = 65535;
 inline constexpr std::size_t GROUP_MEMBER_COUNT_MAX = 1024;
 inline constexpr std::size_t FORMAT_1_MEMBER_COUNT_MAX = 10;
@@ -63,12 +65,20 @@ struct Topic {
     TopicRetention retention = {};
     std::uint16_t added_count = 0;  // the last partitions, which were added after the creation
     TopicSettings settings = {};    // a dead-letter topic has none
+    CleanupPolicy cleanup = {};     // follows from the settings
+    TopicCompaction compaction = {};
+    TopicId companion_of = {};  // of a companion: its source, which may have been deleted
     std::uint16_t initial_count() const {
         return static_cast<std::uint16_t>(partition_count - added_count);
     }
     void grow(std::uint16_t total);
     bool is_twin() const { return topic_id.value % 2 == 0; }
     bool is_internal() const { return name.starts_with('$'); }
+    bool is_companion() const { return companion_of != TopicId(0); }
+    // How far the partition's own log may be trimmed. Readers start after retention.trimmed_through, which may be lower.
+    Sequence log_trimmed_through(std::size_t partition) const {
+        return std::max(retention.trimmed_through(partition), compaction.log_through(partition));
+    }
     bool operator==(const Topic&) const = default;
 };
 
@@ -208,7 +218,7 @@ using MutationBody =
                  PartitionsReleased, TargetsChanged, LedgerStarted, LedgerEnded, FormatRaised,
                  RetentionSet, TopicAged, TopicTrimmed, GroupMoved, MembersJoined, TokenCreated,
                  TokenRevoked, BackupStarted, BackupEnded, RetentionAdvanced, PartitionsAdded,
-                 TopicConfigured, CredentialChanged, AclsChanged>;
+                 TopicConfigured, CredentialChanged, AclsChanged, CompactionAdvanced>;
 
 // A member's id is that of its mutation, with its index in that mutation above these bits. Ids stay below 2^53, which JSON
 // readers represent exactly.
@@ -317,6 +327,8 @@ class Catalog {
     Result<void> check(const TopicConfigured& body) const;
     Result<void> check(const CredentialChanged& body) const;
     Result<void> check(const AclsChanged& body) const;
+    Result<void> check(const CompactionAdvanced& body) const;
+    Result<void> check_companion(const TopicCreated& body, TopicId source_id) const;
     Result<void> check_user(const std::string& name) const;
     Result<void> check_settings(const TopicSettings& settings) const;
     Result<void> check_member_count(std::size_t count) const;
@@ -341,6 +353,7 @@ class Catalog {
     void take(const Mutation& mutation, const TokenCreated& body);
     void take(const Mutation& mutation, const PartitionsAdded& body);
     void take(const Mutation& mutation, const TopicConfigured& body);
+    void take(const Mutation& mutation, const CompactionAdvanced& body);
     void take(const Mutation&, const TokenRevoked& body) { tokens_.apply(body); }
     void take(const Mutation& mutation, const CredentialChanged& body) {
         users_.apply(mutation.mutation_id, body);
@@ -355,6 +368,10 @@ class Catalog {
     void encode_features(ByteWriter& writer, ByteSpan annex) const;
     Result<void> decode_features(ByteReader& reader, ByteVector* annex);
     Result<void> decode_tokens_and_backups(ByteReader& reader);
+    void link_companion(Topic& topic);
+    // In a snapshot, the state of a source follows the entry of its companion.
+    void encode_compaction(ByteWriter& writer, const Topic& companion) const;
+    bool decode_compaction(ByteReader& reader, const Topic& companion, TopicId source_id);
     void insert_pair(Topic source);
     void insert_group(ConsumerGroup group);
     void remove_topic(TopicId topic_id);
@@ -370,6 +387,7 @@ class Catalog {
     std::uint32_t next_pair_ = 0;  // topic pairs ever made
     std::uint32_t id_gap_range_ = 0;
     TopicId kafka_offsets_topic_;
+    std::size_t companion_count_ = 0;
     std::uint32_t next_group_ = 1;
     GroupIdPool group_ids_;
     TokenTable tokens_;

@@ -149,7 +149,9 @@ Result<void> Catalog::check(const PartitionsAdded& body) const {
     }
     const Topic* topic = find_topic(body.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
-    if (topic->is_internal())
+    const Topic* source = find_topic(topic->companion_of);
+    if (topic->is_internal() &&
+        (source == nullptr || body.partition_count > source->partition_count))
         return make_error(ErrorCode::INVALID_TOPIC, "an internal topic keeps its partitions");
     if (topic->is_twin())
         return make_error(ErrorCode::INVALID_TOPIC,
@@ -248,7 +250,9 @@ void Catalog::take(const Mutation&, const RetentionSet& body) {
 
 void Catalog::take(const Mutation& mutation, const TopicConfigured& body) {
     take(mutation, RetentionSet{body.topic_id, body.policy});
-    topics_.at(body.topic_id).settings = body.settings;
+    Topic& topic = topics_.at(body.topic_id);
+    topic.settings = body.settings;
+    topic.cleanup = cleanup_policy(body.settings);
 }
 
 void Catalog::take(const Mutation&, const TopicAged& body) {

@@ -131,6 +131,20 @@ void put(ByteWriter& writer, const CredentialChanged& body) {
 void put(ByteWriter& writer, const AclsChanged& body) {
     body.encode(writer);
 }
+void put(ByteWriter& writer, const CompactionAdvanced& body) {
+    writer.u16(static_cast<std::uint16_t>(body.steps.size()));
+    for (const CompactionStep& step : body.steps) {
+        writer.id(step.source.topic_id);
+        writer.id(step.source.partition);
+        step.state.encode(writer);
+        writer.id(step.companion_trimmed);
+    }
+    writer.u16(static_cast<std::uint16_t>(body.ticks.size()));
+    for (const CompactionTick& tick : body.ticks) {
+        writer.id(tick.source);
+        writer.u64(tick.clock_ms);
+    }
+}
 
 void take_body(ByteReader& reader, TopicCreated& body) {
     body.name = take_name(reader);
@@ -239,6 +253,17 @@ void take_body(ByteReader& reader, CredentialChanged& body) {
 void take_body(ByteReader& reader, AclsChanged& body) {
     body = AclsChanged::decode(reader);
 }
+void take_body(ByteReader& reader, CompactionAdvanced& body) {
+    for (std::size_t left = reader.u16(); left > 0 && !reader.failed(); --left) {
+        CompactionStep& step = body.steps.emplace_back();
+        step.source.topic_id = reader.id<TopicId>();
+        step.source.partition = reader.id<PartitionIndex>();
+        step.state = PartitionCompaction::decode(reader);
+        step.companion_trimmed = reader.id<Sequence>();
+    }
+    for (std::size_t left = reader.u16(); left > 0 && !reader.failed(); --left)
+        body.ticks.push_back({reader.id<TopicId>(), reader.u64()});
+}
 
 template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
@@ -301,6 +326,14 @@ struct PayloadSize {
     }
     std::size_t operator()(const CredentialChanged& body) const { return body.encoded_bytes(); }
     std::size_t operator()(const AclsChanged& body) const { return body.encoded_bytes(); }
+    std::size_t operator()(const CompactionAdvanced& body) const {
+        std::size_t bytes = 4;
+        for (const CompactionTick& tick : body.ticks)
+            bytes += encoded_bytes(tick);
+        for (const CompactionStep& step : body.steps)
+            bytes += encoded_bytes(step);
+        return bytes;
+    }
 };
 
 }  // namespace
@@ -362,6 +395,8 @@ Result<MutationBody> decode_mutation(std::uint16_t type, ByteSpan payload) {
             return decode_as<CredentialChanged>(payload);
         case 25:
             return decode_as<AclsChanged>(payload);
+        case 26:
+            return decode_as<CompactionAdvanced>(payload);
         default:
             return make_error(ErrorCode::DAMAGED,
                               "unknown type of mutation: " + std::to_string(type));
@@ -374,13 +409,13 @@ std::uint16_t mutation_type(const MutationBody& body) {
 
 std::string_view mutation_name(const MutationBody& body) {
     static constexpr std::string_view NAMES[] = {
-        "topic_created",      "topic_deleted",    "group_created",       "group_deleted",
-        "member_joined",      "members_left",     "partitions_released", "targets_changed",
-        "ledger_started",     "ledger_ended",     "format_raised",       "retention_set",
-        "topic_aged",         "topic_trimmed",    "group_moved",         "members_joined",
-        "token_created",      "token_revoked",    "backup_started",      "backup_ended",
-        "retention_advanced", "partitions_added", "topic_configured",    "credential_changed",
-        "acls_changed"};
+        "topic_created",      "topic_deleted",      "group_created",       "group_deleted",
+        "member_joined",      "members_left",       "partitions_released", "targets_changed",
+        "ledger_started",     "ledger_ended",       "format_raised",       "retention_set",
+        "topic_aged",         "topic_trimmed",      "group_moved",         "members_joined",
+        "token_created",      "token_revoked",      "backup_started",      "backup_ended",
+        "retention_advanced", "partitions_added",   "topic_configured",    "credential_changed",
+        "acls_changed",       "compaction_advanced"};
     static_assert(std::size(NAMES) == std::variant_size_v<MutationBody>);
     return NAMES[body.index()];
 }

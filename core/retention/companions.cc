@@ -1,0 +1,20 @@
+#include "core/retention/companions.h"
+
+namespace mortar {
+
+Result<TopicId> ensure_companion(Fiber& fiber, MetadataLog& metadata, TopicId source_id) {
+    while (const Topic* source = metadata.catalog().find_topic(source_id)) {
+        const Topic* companion = metadata.catalog().find_topic(source->compaction.companion);
+        const std::uint16_t count = source->partition_count;
+        if (companion == nullptr) {
+            MORTAR_TRY(metadata.propose(fiber, TopicCreated{companion_name(source_id), count}));
+        } else if (companion->partition_count < count) {
+            MORTAR_TRY(metadata.propose(fiber, PartitionsAdded{companion->topic_id, count}));
+        } else {
+            return companion->topic_id;
+        }
+    }
+    return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+}
+
+}  // namespace mortar

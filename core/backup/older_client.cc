@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "core/batch/extensions.h"
 #include "core/log/record.h"
 #include "core/meta/kafka_group_record.h"
-#include "core/partition/extensions.h"
 
 namespace mortar::backup {
 namespace {

@@ -28,11 +28,11 @@ struct Features {
     bool block_layout = format >= 3;
     // One mutation advances the retention of many topics, and records what deleted or moved groups had settled.
     bool retention_batches = format >= 3;
-    // A record whose timestamp is below an earlier one of its leader says so (core/partition/extensions.h).
+    // A record whose timestamp is below an earlier one of its leader says so (core/batch/extensions.h).
     bool clock_steps = format >= 3;
     // Each node saves the ages of its records (core/retention/arrival_store.h).
     bool saved_arrivals = format >= 3;
-    // Atomic batches (core/partition/batch_mark.h) and the topic of Kafka groups.
+    // Atomic batches (core/batch/batch_mark.h) and the topic of Kafka groups.
     bool kafka = format >= 3;
     // Partitions can be added to a topic.
     bool added_partitions = format >= 3;

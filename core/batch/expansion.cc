@@ -1,7 +1,7 @@
 #include "core/batch/expansion.h"
 
+#include "core/batch/extensions.h"
 #include "core/batch/kafka_message.h"
-#include "core/partition/extensions.h"
 
 namespace mortar {
 namespace {

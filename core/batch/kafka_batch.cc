@@ -75,6 +75,10 @@ Result<BatchView> view_batch(ByteSpan stored) {
     return view;
 }
 
+BatchHead head_of(ByteSpan stored) {
+    return stored.size() < STORED_HEAD_BYTES ? BatchHead() : read_batch_head(stored);
+}
+
 void seal_batch(MutableByteSpan stored, const BatchHead& head) {
     MORTAR_ASSERT(stored.size() >= STORED_HEAD_BYTES);
     const auto attributes = static_cast<std::uint16_t>(

@@ -30,6 +30,8 @@ struct BatchHead {
     std::int32_t first_sequence = -1;
     std::uint32_t count = 0;
 
+    bool is_transactional() const { return (other_attributes & TRANSACTIONAL) != 0; }
+    bool is_control() const { return (other_attributes & CONTROL) != 0; }
     bool operator==(const BatchHead&) const = default;
 };
 
@@ -39,6 +41,8 @@ struct BatchView : BatchHead {
 
 // Reads only the head. MALFORMED_PAYLOAD if it is too short, or names an unknown codec.
 Result<BatchView> view_batch(ByteSpan stored);
+// Validates nothing. Bytes that are too short have no producer and no messages.
+BatchHead head_of(ByteSpan stored);
 // Writes the head and the checksum over the first STORED_HEAD_BYTES.
 void seal_batch(MutableByteSpan stored, const BatchHead& head);
 // Writes BATCH_PREFIX_BYTES.

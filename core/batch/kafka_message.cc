@@ -1,8 +1,8 @@
 #include "core/batch/kafka_message.h"
 
 #include "core/base/hash.h"
-#include "core/partition/extensions.h"
-#include "core/partition/original_value.h"
+#include "core/batch/extensions.h"
+#include "core/batch/original_value.h"
 
 namespace mortar::kafka {
 namespace {

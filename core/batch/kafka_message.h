@@ -3,8 +3,8 @@
 // empty value for null, the headers that they can represent, and for a long key its beginning followed by its SHA-256.
 #pragma once
 
+#include "core/batch/batch_mark.h"
 #include "core/batch/kafka_batch.h"
-#include "core/partition/batch_mark.h"
 
 namespace mortar::kafka {
 

@@ -42,4 +42,12 @@ std::optional<NativeMessage> NativeBatchCursor::next() {
     return message;
 }
 
+std::uint64_t key_and_value_bytes(ByteSpan batch) {
+    std::uint64_t bytes = 0;
+    NativeBatchCursor cursor(batch);
+    while (const std::optional<NativeMessage> message = cursor.next())
+        bytes += message->key.size() + message->value.size();
+    return bytes;
+}
+
 }  // namespace mortar

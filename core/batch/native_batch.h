@@ -53,4 +53,7 @@ class NativeBatchCursor {
     ByteReader reader_;
 };
 
+// Of all the messages in such a value.
+std::uint64_t key_and_value_bytes(ByteSpan batch);
+
 }  // namespace mortar

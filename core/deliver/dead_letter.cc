@@ -4,8 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
-#include "core/partition/extensions.h"
 
 namespace mortar {
 namespace {

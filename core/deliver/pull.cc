@@ -2,11 +2,11 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "core/batch/extensions.h"
+#include "core/batch/original_value.h"
 #include "core/deliver/dispatcher.h"
 #include "core/fiber/deadline.h"
 #include "core/group/observer.h"
-#include "core/partition/extensions.h"
-#include "core/partition/original_value.h"
 #include "core/wire/codec.h"
 
 namespace mortar {

@@ -10,7 +10,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "core/partition/batch_mark.h"
+#include "core/batch/batch_mark.h"
 
 namespace mortar {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/partition/batch_mark.h"
+#include "core/batch/batch_mark.h"
 
 namespace mortar {
 

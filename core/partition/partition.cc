@@ -4,13 +4,13 @@
 #include <string>
 #include <utility>
 
-#include "core/base/varint.h"
 #include "core/base/work.h"
+#include "core/batch/extensions.h"
+#include "core/batch/native_batch.h"
 #include "core/env/raise_alarm.h"
 #include "core/fiber/large_buffer.h"
 #include "core/log/journal.h"
 #include "core/partition/committed_windows.h"
-#include "core/partition/extensions.h"
 #include "core/partition/window_file.h"
 #include "core/partition/window_schedule.h"
 
@@ -23,18 +23,10 @@ void count_appended(const Record& record) {
     count_work(&WorkCounts::bytes, 2 * record.value.size());
 }
 
-// As Arrivals counts them. A native batch has three lengths before each message (core/batch/native_batch.h).
+// As Arrivals counts them.
 std::uint64_t message_bytes_of(const Record& record) {
-    if (record.kind != RecordKind::NATIVE_BATCH) return record.key.size() + record.value.size();
-    std::uint64_t bytes = 0;
-    for (ByteReader reader(record.value); !reader.failed() && reader.remaining() > 0;) {
-        const std::uint64_t key_bytes = read_varint(reader);
-        const std::uint64_t value_bytes = read_varint(reader);
-        const std::uint64_t extensions_bytes = read_varint(reader);
-        bytes += reader.bytes(key_bytes + value_bytes).size();
-        (void)reader.bytes(extensions_bytes);
-    }
-    return bytes;
+    return record.kind == RecordKind::NATIVE_BATCH ? key_and_value_bytes(record.value)
+                                                   : record.key.size() + record.value.size();
 }
 
 }  // namespace

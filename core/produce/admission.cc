@@ -4,8 +4,8 @@
 #include <string>
 
 #include "core/base/hash.h"
+#include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
-#include "core/partition/extensions.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
 

@@ -5,9 +5,9 @@
 
 #include "core/base/completion.h"
 #include "core/base/ids.h"
+#include "core/batch/extensions.h"
 #include "core/env/clock.h"
 #include "core/partition/batch_window.h"
-#include "core/partition/extensions.h"
 
 namespace mortar {
 

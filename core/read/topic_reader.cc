@@ -5,8 +5,8 @@
 #include <algorithm>
 
 #include "core/batch/expansion.h"
+#include "core/batch/original_value.h"
 #include "core/fiber/deadline.h"
-#include "core/partition/original_value.h"
 #include "core/read/time_search.h"
 
 namespace mortar {

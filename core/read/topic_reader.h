@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "core/base/kafka_fields.h"
-#include "core/partition/extensions.h"
+#include "core/batch/extensions.h"
 #include "core/read/message_reader.h"
 #include "core/read/topic_view.h"
 

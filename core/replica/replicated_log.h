@@ -105,7 +105,7 @@ class ReplicatedLog {
     // Takes away what stands behind keep_through, durably. keep_through >= commit_seq(), nobody else appends meanwhile.
     // Metadata in quarantine that holds nothing is whole afterwards, and empty.
     virtual Result<void> cut(Fiber& fiber, Sequence keep_through) = 0;
-    // Truncates a last batch that lacks its end (core/partition/batch_mark.h). Only for a copy that holds all that is committed.
+    // Truncates a last batch that lacks its end (core/batch/batch_mark.h). Only for a copy that holds all that is committed.
     // Errors as of cut. It suspends only if there is such a batch.
     virtual Result<void> drop_incomplete_batch(Fiber&) { return {}; }
     // Flushes all, and writes down that it was durable (a checkpoint): what turns out bad later is damage.

@@ -4,8 +4,8 @@ file(GLOB FUZZ_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/fuzz/*_fuzz.c
 set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all)
 
 # Instrumented code is slow to compile, so this holds only the decoders and what they link to.
-add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/extensions.cc
-  core/partition/batch_mark.cc core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
+add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core/mqtt/packet.cc core/batch/extensions.cc
+  core/batch/batch_mark.cc core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
   core/replica/replicated_log.cc core/kafka/consumer_payload.cc core/kafka/modern_membership.cc core/kafka/topic_names.cc
   core/replica/stamp_file.cc core/batch/compression.cc core/kafka/group_table.cc core/kafka/membership.cc core/batch/kafka_batch.cc
   core/batch/decompression.cc core/batch/snappy_block.cc core/batch/kafka_cursor.cc core/batch/kafka_rewrite.cc

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "core/partition/extensions.h"
+#include "core/batch/extensions.h"
 #include "tests/unit/wire/any_version2.h"
 
 using namespace mortar;

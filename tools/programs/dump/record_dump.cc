@@ -4,9 +4,9 @@
 #include <iostream>
 
 #include "core/base/hash.h"
+#include "core/batch/extensions.h"
 #include "core/batch/kafka_batch.h"
 #include "core/ledger/ledger_event.h"
-#include "core/partition/extensions.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
 #include "tools/programs/dump/batch_messages.h"

@@ -1,10 +1,11 @@
-#include "core/partition/batch_mark.h"
+#include "core/batch/batch_mark.h"
 
 #include <algorithm>
 #include <array>
 
 #include "core/base/varint.h"
-#include "core/partition/extensions.h"
+#include "core/batch/extensions.h"
+#include "core/batch/kafka_batch.h"
 
 namespace mortar {
 namespace {
@@ -17,19 +18,6 @@ constexpr std::uint8_t MARK_APPEND_TIME = 8;
 // It follows a mark's flags and index.
 std::uint64_t read_event_time(ByteReader& reader, const Record& record) {
     return record.timestamp_unix_ms + static_cast<std::uint64_t>(from_zigzag(read_varint(reader)));
-}
-
-// The head of a stored Kafka batch is described in core/batch, which is above this layer.
-std::int64_t max_timestamp_of(ByteSpan batch) {
-    constexpr std::size_t MAX_TIMESTAMP_OFFSET = 18;
-    if (batch.size() < MAX_TIMESTAMP_OFFSET + sizeof(std::int64_t)) return NO_EVENT_TIME;
-    return static_cast<std::int64_t>(load_be<std::uint64_t>(&batch[MAX_TIMESTAMP_OFFSET]));
-}
-
-bool is_empty_kafka_batch(ByteSpan batch) {
-    constexpr std::size_t COUNT_OFFSET = 40;
-    return batch.size() < COUNT_OFFSET + sizeof(std::uint32_t) ||
-           load_be<std::uint32_t>(&batch[COUNT_OFFSET]) == 0;
 }
 
 }  // namespace
@@ -95,13 +83,16 @@ std::uint64_t latest_event_time_of(const Record& record) {
     if (bytes && bytes->size() == sizeof(std::uint64_t))
         return load_be<std::uint64_t>(bytes->data());
     if (!is_kafka_batch) return latest_time_of(record);
-    return static_cast<std::uint64_t>(std::max<std::int64_t>(max_timestamp_of(record.value), 0));
+    return static_cast<std::uint64_t>(
+        std::max<std::int64_t>(kafka::head_of(record.value).max_timestamp, 0));
 }
 
 std::int64_t highest_event_time_of(const Record& record) {
     if (record.kind == RecordKind::GAP) return NO_EVENT_TIME;
-    if (record.kind == RecordKind::KAFKA_BATCH)
-        return is_empty_kafka_batch(record.value) ? NO_EVENT_TIME : max_timestamp_of(record.value);
+    if (record.kind == RecordKind::KAFKA_BATCH) {
+        const kafka::BatchHead head = kafka::head_of(record.value);
+        return head.count == 0 ? NO_EVENT_TIME : head.max_timestamp;
+    }
     if (const std::optional<ByteSpan> mark = find_extension(record, Extension::BATCH)) {
         ByteReader reader(*mark);
         (void)reader.u8();

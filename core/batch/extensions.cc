@@ -1,4 +1,4 @@
-#include "core/partition/extensions.h"
+#include "core/batch/extensions.h"
 
 #include <array>
 

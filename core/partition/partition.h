@@ -17,6 +17,7 @@
 #include <string>
 #include <vector>
 
+#include "core/batch/marker.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
 #include "core/log/partition_log.h"
@@ -139,6 +140,13 @@ class Partition final : public ReplicatedLog {
     Sequence commit_seq() const override;
     // Consumers see nothing above it.
     Sequence readable_seq() const { return std::min(commit_seq(), flushed()); }
+    // read_committed and native consumers see nothing above it: every transaction up to it has a readable marker. It is at most
+    // readable_seq, and is below the log's start if that has passed an open transaction.
+    Sequence stable_seq() const;
+    const TransactionIndex& transactions() const { return windows_.transactions(); }
+    // Whether a record up to stable_seq is a batch or the marker of an aborted transaction. Aborts are forgotten with their
+    // records, so check after a suspension that the record is still above trimmed(), and that the partition is not quarantined.
+    bool is_aborted(const Record& record) const;
     std::optional<Sequence> faulty_from() const override { return log_->faulty_from(); }
     // A torn tail is written down as it is found (PartitionHooks::before_repair): once a leader has made this copy whole, that it was
     // torn when it was opened says nothing any more.
@@ -160,7 +168,7 @@ class Partition final : public ReplicatedLog {
     // False while the disk has not let it open since the node started, or since its repair: nobody knows then what it
     // holds, and commit_seq() is no more than what others remember of it.
     bool is_end_known() const { return state_ != State::UNOPENED; }
-    // Notified when readable_seq or commit_seq moved, when the log failed, came back or turned out to be damaged,
+    // Notified when stable_seq, readable_seq or commit_seq moved, when the log failed, came back or turned out to be damaged,
     // and when the partition goes away.
     Event& committed() { return committed_; }
 

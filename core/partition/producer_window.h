@@ -21,6 +21,7 @@
 #include "core/base/result.h"
 #include "core/partition/batch_window.h"
 #include "core/partition/sequence_window.h"
+#include "core/partition/transaction_index.h"
 
 namespace mortar {
 
@@ -74,6 +75,8 @@ class ProducerWindows {
     void apply(const WindowUpdate& update);
     const BatchWindows& batches() const { return batches_; }
     BatchWindows& batches() { return batches_; }
+    const TransactionIndex& transactions() const { return transactions_; }
+    TransactionIndex& transactions() { return transactions_; }
     ProducerWindows clone() const;
     std::size_t producer_count() const { return producers_.size(); }
 
@@ -119,6 +122,7 @@ class ProducerWindows {
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;
     BatchWindows batches_;
+    TransactionIndex transactions_;
 };
 
 struct ProducerWindows::Decoded {

@@ -60,6 +60,11 @@ class Publisher : public PartitionObserver {
     // The same for a batch. SEQ_GAP: it is out of order. SEQ_EXPIRED: the producer has a later generation.
     // TIMED_OUT and LEASE_EXPIRED leave the outcome unknown.
     void publish(const BatchRequest& batch, PublishCompletion&& completion);
+    // Ends the producer's open transaction in the partition. If it has none, nothing is appended, and the receipt is that of a
+    // duplicate at the log's last marker. So it can be repeated, but not once the producer's next transaction may have begun.
+    void publish(const MarkerRequest& request, PublishCompletion&& completion);
+    // Neither a marker nor a chunk needs a turn, and both pass a nearly full disk, because space is freed only after them.
+    void publish(const ChunkRequest& request, PublishCompletion&& completion);
     // The messages that publish_each publishes may share records, and each gets the outcome that it would get alone. All are appended
     // before this returns: a batch is open only within this call.
     void publish_together(const NoSuspension& proof, const std::function<void()>& publish_each);

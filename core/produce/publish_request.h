@@ -6,6 +6,7 @@
 #include "core/base/completion.h"
 #include "core/base/ids.h"
 #include "core/batch/extensions.h"
+#include "core/batch/marker.h"
 #include "core/env/clock.h"
 #include "core/partition/batch_window.h"
 
@@ -62,6 +63,17 @@ struct BatchRequest {
     }
     // At most so much is appended.
     std::size_t stored_bytes() const;
+};
+
+struct MarkerRequest {
+    PartitionKey key;
+    Marker marker;
+};
+
+// Its bytes are borrowed for the call.
+struct ChunkRequest {
+    PartitionKey key;  // of a companion
+    Record record;     // the Publisher sets its sequence, time and leader epoch
 };
 
 // The message is committed.

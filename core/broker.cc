@@ -435,24 +435,31 @@ void Broker::build_kafka() {
         milliseconds(config.kafka_initial_rebalance_delay_ms),
         milliseconds(config.kafka_consumer_session_timeout_ms),
         milliseconds(config.kafka_consumer_heartbeat_interval_ms)};
+    const kafka::TransactionOptions transactions{
+        milliseconds(config.kafka_transaction_timeout_ms_max),
+        milliseconds(config.kafka_transactional_id_expiration_ms),
+        parts.memory.kafka_group_bytes / 2, options_.kafka_producer_epoch_max};
+    const auto node_index = static_cast<std::uint64_t>(std::ranges::count_if(
+        config.peers, [&](const PeerConfig& peer) { return peer.node_id < config.node_id; }));
+    const kafka::TermOptions options{groups, transactions, node_index};
     const kafka::NodeParts node{env_,
                                 *parts.office,
                                 *parts.replica,
                                 *storage.metadata(),
                                 *storage.partitions(),
                                 *storage.keeper(),
-                                storage.journal()};
+                                storage.journal(),
+                                *storage.promises()};
     const auto attach = [&](kafka::Terms& terms) {
         parts.office->set_term_listener(&terms);
         parts.office->groups().set_provider(
             GroupKind::KAFKA, std::make_unique<kafka::KafkaGroupProvider>(node, terms));
     };
     if (parts.kafka_ports.empty()) {
-        parts.kafka_terms = std::make_unique<kafka::Terms>(node, groups, false);
+        parts.kafka_terms = std::make_unique<kafka::Terms>(node, options, false);
         return attach(*parts.kafka_terms);
     }
-    parts.kafka_node = std::make_unique<kafka::Node>(node, config, *storage.promises(),
-                                                     *parts.kafka_brokers, groups);
+    parts.kafka_node = std::make_unique<kafka::Node>(node, config, *parts.kafka_brokers, options);
     attach(parts.kafka_node->terms);
     for (const auto& [name, address] : addresses)
         env_.log.info("kafka", {{"bootstrap", address}});

@@ -45,6 +45,7 @@ struct BrokerOptions {
     std::uint64_t checkpoint_every_bytes = LogOptions{}.checkpoint_every_bytes;
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;
+    std::int16_t kafka_producer_epoch_max = INT16_MAX - 1;
     CareOptions care{};
     FlowLimits flow{};
     JournalOptions journal{};

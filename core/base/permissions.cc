@@ -46,6 +46,8 @@ bool Permissions::allows(Right right, ResourceKind kind, std::string_view name) 
     if (user != nullptr) return user->allows(right, kind, name);
     if (kind == ResourceKind::TOPIC) return token_allows_on_topic(*this, right, name);
     if (kind == ResourceKind::GROUP) return token_allows_on_group(*this, right, name);
+    if (kind == ResourceKind::TRANSACTIONAL_ID)
+        return (right == Right::SEE && may_monitor()) || (!publish.empty() && covers_group(name));
     return token_allows_on_cluster(*this, right);
 }
 

@@ -18,7 +18,7 @@ inline constexpr std::size_t TOKEN_NAME_BYTES_MAX = 64;
 inline constexpr std::size_t TOKEN_PATTERN_COUNT_MAX = 32;
 
 // Both have the numbers of Kafka's resource types and operations.
-enum class ResourceKind : std::uint8_t { TOPIC = 2, GROUP = 3, CLUSTER = 4 };
+enum class ResourceKind : std::uint8_t { TOPIC = 2, GROUP = 3, CLUSTER = 4, TRANSACTIONAL_ID = 5 };
 enum class Right : std::uint8_t {
     ALL = 2,  // only in an ACL
     CONSUME,
@@ -46,7 +46,7 @@ struct Permissions {
     Patterns publish = {};
     Patterns consume = {};
     Patterns administer = {};
-    Patterns groups = {};  // empty: every group
+    Patterns groups = {};  // and transactional ids; empty: all
     bool monitor = false;
     // Only in a broker, and then there are no patterns. It is not encoded.
     std::shared_ptr<const UserRights> user = nullptr;

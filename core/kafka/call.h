@@ -47,6 +47,7 @@ struct Call {
     std::string_view host;
     std::string_view listener;  // its name
     std::shared_ptr<Response> response;
+    MonoTime connected_at;
     std::string close_reason = {};
     // Why a batch was invalid, for the log: older responses have no room for it.
     std::string refusal = {};

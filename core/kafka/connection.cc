@@ -212,7 +212,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
     Call call{fiber,          node_,       access,          shared_.outbox_budget, failed_batches_,
               fetch_session_, read_ahead_, request.version, request.client_id,     host,
-              listener_,      response};
+              listener_,      response,    connected_at_};
     alters_credentials_ = request.api->key == ApiKey::ALTER_USER_SCRAM_CREDENTIALS;
     dispatch(call, request);
     if (std::exchange(alters_credentials_, false) && login_.is_revoked())

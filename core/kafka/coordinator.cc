@@ -231,31 +231,65 @@ Code Coordinator::commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets
         group->second.used_at = env_.clock.now();
     }
     if (offsets.empty()) return Code::NONE;
-    holds_.mark_read_from_start(claim.group, offsets);
+    if (const Code code = prepare_offsets(claim.group, offsets, token_id); code != Code::NONE)
+        return code;
     const ByteVector record = offsets_record(claim.group, offsets);
-    const Offsets* known = offsets_of(claim.group);
+    GroupOffsets committed;
+    committed.emplace(claim.group, std::move(offsets));
+    return code_of(wait_stored(fiber, append_commit(record, committed, token_id)));
+}
+
+Code Coordinator::prepare_transactional_commit(const MemberClaim& claim, Offsets& offsets,
+                                               std::uint64_t token_id) {
+    const auto group = groups_.find(claim.group);
+    if (group == groups_.end() && claim.generation >= 0) return Code::GROUP_ID_NOT_FOUND;
+    // Before KIP-447 a producer knew nothing of the member.
+    const bool names_member =
+        claim.generation >= 0 || !claim.member.member_id.empty() || claim.member.instance_id;
+    if (group != groups_.end() && names_member) {
+        const Code code = group->second.group->check_commit(claim, offsets, env_.clock.now());
+        if (code != Code::NONE && code != Code::REBALANCE_IN_PROGRESS) return code;
+    }
+    return prepare_offsets(claim.group, offsets, token_id);
+}
+
+Code Coordinator::prepare_offsets(std::string_view name, Offsets& offsets, std::uint64_t token_id) {
+    holds_.mark_read_from_start(name, offsets);
+    const Offsets* known = offsets_of(name);
     const auto needs_memory = [known](const auto& each) {
         if (known == nullptr) return true;
         const auto found = known->find(each.first);
         return found == known->end() || found->second.metadata.size() < each.second.metadata.size();
     };
-    if (record.size() > COMMIT_BYTES_MAX ||
+    const auto group = groups_.find(name);
+    const std::size_t bytes = offsets_record(name, offsets).size();
+    if (bytes > COMMIT_BYTES_MAX ||
         (std::ranges::any_of(offsets, needs_memory) &&
-         !has_memory(group == groups_.end(), {payer_of(group, token_id), record.size()})))
+         !has_memory(group == groups_.end(), {payer_of(group, token_id), bytes})))
         return Code::INVALID_COMMIT_OFFSET_SIZE;
-    GroupHolds::Released before = holds_.released_by(claim.group, offsets);
-    const Stored stored = log_.append(record);
-    holds_.hold_until(stored, claim.group, std::move(before));
-    if (!stored.outcome()) {
-        topics_.on_committed(claim.group, offsets);
+    return Code::NONE;
+}
+
+Stored Coordinator::append_commit(ByteSpan record, const GroupOffsets& offsets,
+                                  std::uint64_t token_id) {
+    std::map<std::string_view, GroupHolds::Released> before;
+    for (const auto& [name, committed] : offsets)
+        before[name] = holds_.released_by(name, committed);
+    Stored stored = log_.append(record);
+    for (const auto& [name, committed] : offsets) {
+        if (stored.outcome() || committed.empty()) continue;
+        holds_.hold_until(stored, name, std::move(before[name]));
+        topics_.on_committed(name, committed);
+        auto group = groups_.find(name);
         if (group == groups_.end()) {
-            group = add_group(claim.group, {});
+            group = add_group(name, {});
             after_change(group);
         }
+        group->second.used_at = env_.clock.now();
         recharge(group, token_id);
         store_usage(group, {});
     }
-    return code_of(wait_stored(fiber, stored));
+    return stored;
 }
 
 Code Coordinator::delete_offsets(Fiber& fiber, std::string_view name,
@@ -426,6 +460,7 @@ void Coordinator::on_due(Groups::iterator group) {
 bool Coordinator::delete_if_abandoned(Groups::iterator group) {
     const auto& [name, entry] = *group;
     if (!log_.is_open() || !options_.check_lease().ok()) return false;
+    if (!log_.transactions().unstable_offsets(name).empty()) return false;
     const bool has_offsets = has_live_offsets(name);
     if (has_offsets && env_.clock.now() < offsets_expiry(entry)) return false;
     if (offsets_of(name) != nullptr && append_deletion(name, group_deleted_record(name)).outcome())

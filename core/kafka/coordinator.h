@@ -54,6 +54,8 @@ class Coordinator {
     void stop();
 
     Code open(Fiber& fiber, OffsetLog::Use use);
+    bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
+    OffsetLog& log() { return log_; }
     const Groups& groups() const { return groups_; }
     // Null if there is no such group. Valid until the next change or suspension.
     const GroupProtocol* find(std::string_view name) const;
@@ -90,13 +92,19 @@ class Coordinator {
     std::vector<Code> leave(const LeaveGroupRequest& request);
     Code commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets,
                 std::uint64_t token_id = 0);
+    // Checks offsets that a transaction will hold until it ends.
+    Code prepare_transactional_commit(const MemberClaim& claim, Offsets& offsets,
+                                      std::uint64_t token_id);
+    // Appends a record that gives these offsets to their groups.
+    Stored append_commit(ByteSpan record, const GroupOffsets& offsets, std::uint64_t token_id);
     Code delete_offsets(Fiber& fiber, std::string_view name, std::span<const PartitionKey> keys);
     Code delete_group(Fiber& fiber, std::string_view name);
 
   private:
     void fail_waiting();
     Result<void> load(Fiber& fiber);
-    bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
+    // Checks its size, and completes its lowest offsets.
+    Code prepare_offsets(std::string_view name, Offsets& offsets, std::uint64_t token_id);
     void adopt_stored_groups();
     JoinGroupResponse join_modern(Fiber& fiber, Groups::iterator group,
                                   const JoinGroupRequest& request, GroupProtocol::Joiner joiner,

@@ -3,15 +3,12 @@
 #include <algorithm>
 
 namespace mortar::kafka {
-namespace {
 
 bool reserves_group(const Permissions& permissions, std::string_view group) {
     if (permissions.user != nullptr) return permissions.covers_group(group);
     return !permissions.groups.empty() && std::ranges::count(permissions.groups, "*") == 0 &&
            permissions.covers_group(group);
 }
-
-}  // namespace
 
 bool may_consume_all(const Permissions& permissions, const TopicNames& topics) {
     return std::ranges::all_of(

@@ -6,6 +6,8 @@
 
 namespace mortar::kafka {
 
+// Whether its rights name the group, as opposed to covering every group.
+bool reserves_group(const Permissions& permissions, std::string_view group);
 bool may_consume_all(const Permissions& permissions, const TopicNames& topics);
 // It needs all topics that members subscribe to. Offsets may be left over in a topic that it cannot read, so one of the
 // group's topics is enough for the rest, and so is a pattern that reserves the name.

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/meta/kafka_group_record.h"
+#include "core/kafka/offset_records.h"
 
 namespace mortar::kafka {
 namespace {
@@ -13,40 +13,9 @@ constexpr std::size_t OFFSET_MEMORY_BYTES = 96;
 // With the longest metadata, a record of so many is about 1 MiB.
 constexpr std::size_t RESTATED_OFFSET_COUNT = 256;
 
-void put_text(ByteWriter& writer, std::string_view text) {
-    writer.u16(static_cast<std::uint16_t>(text.size()));
-    writer.bytes(as_byte_span(text));
-}
-
-std::string_view take_text(ByteReader& reader) {
-    return as_string_view(reader.bytes(reader.u16()));
-}
-
-PartitionKey take_key(ByteReader& reader) {
-    return {reader.id<TopicId>(), reader.id<PartitionIndex>()};
-}
-
-void put_offset(ByteWriter& writer, PartitionKey key, const CommittedOffset& committed) {
-    writer.id(key.topic_id);
-    writer.id(key.partition);
-    writer.u64(static_cast<std::uint64_t>(committed.offset));
-    writer.u32(static_cast<std::uint32_t>(committed.leader_epoch));
-    put_text(writer, committed.metadata);
-    writer.id(committed.topic_created_by);
-}
-
 std::size_t stored_member_bytes(std::string_view member_id, ByteSpan member) {
     constexpr std::size_t STORED_MEMBER_MEMORY_BYTES = 128;
     return member.empty() ? 0 : STORED_MEMBER_MEMORY_BYTES + member_id.size() + member.size();
-}
-
-ByteVector start_record(GroupRecord type, std::string_view group) {
-    ByteVector record;
-    ByteWriter writer(record);
-    writer.u8(GROUP_RECORD_VERSION);
-    writer.u8(static_cast<std::uint8_t>(type));
-    put_text(writer, group);
-    return record;
 }
 
 }  // namespace
@@ -60,12 +29,7 @@ const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog)
 ByteVector offsets_record(std::string_view group, const Offsets& offsets) {
     ByteVector record = start_record(GroupRecord::OFFSETS, group);
     ByteWriter writer(record);
-    for (const auto& [key, committed] : offsets) {
-        // As an earlier commit, which the next entry replaces.
-        if (committed.lowest_offset >= 0 && committed.lowest_offset < committed.offset)
-            put_offset(writer, key, {committed.lowest_offset, -1, {}, committed.topic_created_by});
-        put_offset(writer, key, committed);
-    }
+    put_offsets(writer, offsets);
     return record;
 }
 
@@ -132,12 +96,7 @@ bool GroupTable::apply(ByteSpan record) {
                 const std::int64_t lowest =
                     known == group.offsets.end() ? -1 : known->second.lowest_offset;
                 erase_offset(group, key);
-                CommittedOffset& committed =
-                    group.offsets[key] = {static_cast<std::int64_t>(reader.u64()),
-                                          static_cast<std::int32_t>(reader.u32()),
-                                          std::string(take_text(reader)), reader.id<MutationId>()};
-                committed.lowest_offset =
-                    lowest < 0 ? committed.offset : std::min(lowest, committed.offset);
+                const CommittedOffset& committed = group.offsets[key] = take_offset(reader, lowest);
                 resize(group, 0, OFFSET_MEMORY_BYTES + committed.metadata.size());
             }
             return reader.finished();
@@ -157,8 +116,9 @@ bool GroupTable::apply(ByteSpan record) {
         case GroupRecord::GROUP_DELETED:
             erase_group(at);
             return reader.finished();
+        default:
+            return false;
     }
-    return false;
 }
 
 void GroupTable::set_membership(StoredGroup& group, ByteSpan membership) {

@@ -19,6 +19,7 @@ struct CommittedOffset {
     bool operator==(const CommittedOffset&) const = default;
 };
 using Offsets = std::map<PartitionKey, CommittedOffset>;
+using GroupOffsets = std::map<std::string, Offsets, std::less<>>;
 // Null once the topic is deleted, which ends its offsets.
 const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog);
 

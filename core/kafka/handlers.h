@@ -15,7 +15,6 @@ void dispatch(Call& call, const Request& request);
 MetadataResponse serve(Call& call, const MetadataRequest& request);
 FindCoordinatorResponse serve(Call& call, const FindCoordinatorRequest& request);
 // serve_produce.cc
-InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request);
 std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request);
 // serve_fetch.cc
 FetchResponse serve(Call& call, const FetchRequest& request);
@@ -38,6 +37,16 @@ ConsumerGroupDescribeResponse serve(Call& call, const ConsumerGroupDescribeReque
 OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request);
 OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request);
 OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request);
+TxnOffsetCommitResponse serve(Call& call, const TxnOffsetCommitRequest& request);
+// serve_transactions.cc
+InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request);
+AddPartitionsToTxnResponse serve(Call& call, const AddPartitionsToTxnRequest& request);
+AddOffsetsToTxnResponse serve(Call& call, const AddOffsetsToTxnRequest& request);
+EndTxnResponse serve(Call& call, const EndTxnRequest& request);
+// serve_transaction_admin.cc
+ListTransactionsResponse serve(Call& call, const ListTransactionsRequest& request);
+DescribeTransactionsResponse serve(Call& call, const DescribeTransactionsRequest& request);
+WriteTxnMarkersResponse serve(Call& call, const WriteTxnMarkersRequest& request);
 // serve_topics.cc
 CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request);
 CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& request);

@@ -51,6 +51,9 @@ void list_features(std::uint16_t storage_format, ApiVersionsResponse& response) 
     response.supported_features->push_back(modern_groups);
     if (Features(storage_format).modern_groups)
         response.finalized_features->push_back(modern_groups);
+    response.supported_features->push_back({"transaction.version", 2, 2});
+    if (Features(storage_format).transactions)
+        response.finalized_features->push_back(response.supported_features->back());
 }
 
 }  // namespace

@@ -5,31 +5,24 @@
 #include "core/fiber/quota.h"
 #include "core/kafka/controller.h"
 #include "core/kafka/fetch_session.h"
-#include "core/kafka/producer_ids.h"
 #include "core/kafka/read_ahead.h"
 
 namespace mortar::kafka {
 
 struct Node : NodeParts {
-    Node(const NodeParts& parts, const Config& settings, const PromiseStore& promise_store,
-         Brokers& live_brokers, const Coordinator::Options& groups)
+    Node(const NodeParts& parts, const Config& settings, Brokers& live_brokers,
+         const TermOptions& options)
         : NodeParts(parts),
           config(settings),
-          promises(promise_store),
           brokers(live_brokers),
-          terms(parts, groups),
+          terms(parts, options),
           controller(parts, config.node_id, terms, live_brokers),
-          producer_ids(
-              static_cast<std::uint64_t>(std::ranges::count_if(
-                  config.peers,
-                  [this](const PeerConfig& peer) { return peer.node_id < config.node_id; })),
-              env.rng.stream("kafka.producers").next()),
-          request_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
-          response_memory(std::make_shared<Quota>(groups.bytes_max)),
-          codec_memory(std::make_shared<Quota>(2 * groups.bytes_max)),
-          rewritten_memory(std::make_shared<Quota>(groups.bytes_max)),
-          fetch_sessions{groups.bytes_max / 2},
-          read_ahead{2 * groups.bytes_max} {}
+          request_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
+          response_memory(std::make_shared<Quota>(options.groups.bytes_max)),
+          codec_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
+          rewritten_memory(std::make_shared<Quota>(options.groups.bytes_max)),
+          fetch_sessions{options.groups.bytes_max / 2},
+          read_ahead{2 * options.groups.bytes_max} {}
 
     const Catalog& catalog() const { return metadata.catalog(); }
     // Nothing while none is known, or if it has no Kafka listener.
@@ -40,11 +33,9 @@ struct Node : NodeParts {
     }
 
     const Config& config;
-    const PromiseStore& promises;
     const Brokers& brokers;
     Terms terms;
     Controller controller;
-    ProducerIds producer_ids;
     // For serving requests with many elements, which take far more than their frames.
     std::shared_ptr<Quota> request_memory;
     // For large responses that the outboxes' budget does not cover.

@@ -2,6 +2,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/kafka/offset_salvage.h"
+#include "core/meta/kafka_group_record.h"
 
 namespace mortar::kafka {
 namespace {
@@ -13,6 +14,16 @@ constexpr std::uint64_t OFFSET_STEP_BYTES = 256u << 10;
 
 Error not_open() {
     return make_error(ErrorCode::QUORUM_LOST, "the offsets topic must be read again");
+}
+
+bool apply_record(ByteSpan record, GroupTable& groups, TransactionTable& transactions) {
+    ByteReader reader(record);
+    const std::optional<GroupRecordHead> head = read_group_record_head(reader);
+    const bool is_valid = head && (head->is_of_transaction() ? transactions.apply(record, groups)
+                                                             : groups.apply(record));
+    if (!is_valid || (head->type == GroupRecord::GROUP_DELETED && head->group == PLACEHOLDER_GROUP))
+        transactions.doubt_all();
+    return is_valid;
 }
 
 }  // namespace
@@ -42,6 +53,7 @@ Result<void> OffsetLog::create(Fiber& fiber) {
 Result<void> OffsetLog::load(Fiber& fiber) {
     if (parts_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     GroupTable table;
+    TransactionTable transactions(parts_.cluster_digest);
     std::uint64_t log_bytes = 0;
     if (topic_id() != TopicId(0)) {
         const PartitionIndex partition = key().partition;
@@ -52,7 +64,7 @@ Result<void> OffsetLog::load(Fiber& fiber) {
                 fiber, topic_id(), {partition, next}, UINT32_MAX, OFFSET_STEP_BYTES));
             for (const Record& record : batch.records) {
                 log_bytes += record_bytes(record);
-                if (table.apply(record.value)) continue;
+                if (apply_record(record.value, table, transactions)) continue;
                 parts_.env.log.error("kafka_offsets_undecodable",
                                      {{"sequence", std::to_string(record.sequence.value)}});
             }
@@ -61,6 +73,7 @@ Result<void> OffsetLog::load(Fiber& fiber) {
         }
     }
     table_ = std::move(table);
+    transactions_ = std::move(transactions);
     log_bytes_ = log_bytes;
     last_append_ = Stored::decided({});
     is_open_ = true;
@@ -85,7 +98,7 @@ Stored OffsetLog::append(ByteSpan record) {
         }));
     is_appending_ = false;
     if (stored.outcome()) return stored;
-    const bool is_valid = table_.apply(record);
+    const bool is_valid = apply_record(record, table_, transactions_);
     MORTAR_ASSERT(is_valid);
     log_bytes_ += record_bytes(0, record.size());
     last_append_ = stored;
@@ -117,7 +130,8 @@ void OffsetLog::repair(Fiber& fiber) {
 
 bool OffsetLog::needs_compaction() const {
     if (is_open_ && may_lack_records_) return true;
-    return is_open_ && log_bytes_ > compaction_bytes_min_ + 2 * table_.size_bytes();
+    const std::size_t table_bytes = table_.size_bytes() + transactions_.size_bytes();
+    return is_open_ && log_bytes_ > compaction_bytes_min_ + 2 * table_bytes;
 }
 
 Result<void> OffsetLog::compact(Fiber& fiber) {
@@ -135,23 +149,32 @@ Result<void> OffsetLog::compact(Fiber& fiber) {
     return {};
 }
 
-// Commits go on meanwhile. Each group is restated as it is at that moment, so no later record takes anything back.
+// Commits go on meanwhile. Each id or group is restated as it is at that moment, so no later record takes anything back.
 Result<void> OffsetLog::restate_all(Fiber& fiber) {
     std::uint64_t step_bytes = 0;
+    for (auto at = transactions_.all().begin(); at != transactions_.all().end();) {
+        const std::string id = at->first;
+        MORTAR_TRY(restate(fiber, {transactions_.state_record(id, at->second)}, step_bytes));
+        at = transactions_.all().upper_bound(id);
+    }
     for (auto at = table_.groups().begin(); at != table_.groups().end();) {
         const std::string name = at->first;
-        for (const ByteVector& record : table_.restate(name, parts_.metadata.catalog())) {
-            const Stored stored = append(record);
-            if (stored.outcome()) MORTAR_TRY(*stored.outcome());
-            step_bytes += record_bytes(0, record.size());
-        }
-        if (step_bytes >= OFFSET_STEP_BYTES) {
-            step_bytes = 0;
-            MORTAR_TRY(wait_stored(fiber, barrier()));
-        }
+        MORTAR_TRY(restate(fiber, table_.restate(name, parts_.metadata.catalog()), step_bytes));
         at = table_.groups().upper_bound(name);
     }
     return {};
+}
+
+Result<void> OffsetLog::restate(Fiber& fiber, const std::vector<ByteVector>& records,
+                                std::uint64_t& step_bytes) {
+    for (const ByteVector& record : records) {
+        const Stored stored = append(record);
+        if (stored.outcome()) MORTAR_TRY(*stored.outcome());
+        step_bytes += record_bytes(0, record.size());
+    }
+    if (step_bytes < OFFSET_STEP_BYTES) return {};
+    step_bytes = 0;
+    return wait_stored(fiber, barrier());
 }
 
 }  // namespace mortar::kafka

@@ -1,7 +1,7 @@
-// OffsetLog keeps Kafka groups in an internal topic, for one term of a leader. Replication, repair and backups treat it like any other.
+// OffsetLog keeps Kafka groups and transactions in an internal topic, for one term of a leader. Replication, repair and backups treat it like any other.
 // Shape:     table() includes every record that was appended, committed or not. So a reader takes its values first, and then waits
 //            for barrier(). After a failed append nobody knows what the log holds, and it must be opened again.
-//            Compaction restates every group, and then trims what came before.
+//            Compaction restates every transactional id and group, and then trims what came before.
 // Errors:    those of MetadataLog::propose, Publisher and TopicReader; UPGRADE_REQUIRED; TIMED_OUT while another fiber opens it.
 //            A record that cannot be decoded is logged and skipped.
 // Suspends:  what takes Fiber&.
@@ -9,8 +9,8 @@
 #pragma once
 
 #include "core/fiber/mutex.h"
-#include "core/kafka/group_table.h"
 #include "core/kafka/ticket.h"
+#include "core/kafka/transaction_table.h"
 #include "core/partition/topic_keeper.h"
 #include "core/produce/publish.h"
 #include "core/read/topic_reader.h"
@@ -37,6 +37,7 @@ class OffsetLog {
         PartitionTable& partitions;
         Journal& journal;
         bool has_peers;
+        std::uint64_t cluster_digest;
     };
     enum class Use : std::uint8_t { READ, WRITE };
 
@@ -52,6 +53,8 @@ class OffsetLog {
     // Counts how often table() was rebuilt from the log.
     std::uint64_t load_count() const { return load_count_; }
     const GroupTable& table() const { return table_; }
+    const TransactionTable& transactions() const { return transactions_; }
+    void complete_transaction(std::string_view id) { transactions_.complete(id); }
     void forget_deleted_topics() { table_.forget_deleted_topics(parts_.metadata.catalog()); }
 
     // A refusal decides the ticket at once, and changes nothing.
@@ -70,6 +73,8 @@ class OffsetLog {
     Result<void> create(Fiber& fiber);
     Result<void> load(Fiber& fiber);
     Result<void> restate_all(Fiber& fiber);
+    Result<void> restate(Fiber& fiber, const std::vector<ByteVector>& records,
+                         std::uint64_t& step_bytes);
 
     Parts parts_;
     std::uint64_t compaction_bytes_min_;
@@ -81,6 +86,7 @@ class OffsetLog {
     MonoTime next_salvage_at_;
     std::uint64_t load_count_ = 0;
     GroupTable table_;
+    TransactionTable transactions_;
     std::uint64_t log_bytes_ = 0;  // about those of the records that are not trimmed
     Stored last_append_ = Stored::decided({});
 };

@@ -7,9 +7,6 @@
 namespace mortar::kafka {
 namespace {
 
-// Deleting this group has no effect: its name is not UTF-8, as those of Kafka clients are.
-constexpr std::string_view PLACEHOLDER_GROUP = "\xff lost record";
-
 using JournaledRecords = std::map<Sequence, ByteVector>;
 
 // After a crash, the newest records of a corrupt log are only there.

@@ -7,6 +7,7 @@
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/operations.h"
 #include "core/kafka/topic_names.h"
+#include "core/kafka/transaction_access.h"
 
 namespace mortar::kafka {
 namespace {
@@ -131,10 +132,8 @@ MetadataResponse::Topic describe_topic(const Call& call, const TopicSummary& sum
 
 Status check_coordinator_key(const Call& call, FindCoordinatorRequest::KeyType type,
                              std::string_view key) {
-    // Every client takes this code as final.
     if (type == FindCoordinatorRequest::KeyType::TRANSACTION)
-        return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                "MortarMQ does not support transactions"};
+        return check_transactional_id(call, Right::SEE, key);
     if (type != FindCoordinatorRequest::KeyType::GROUP)
         return {Code::INVALID_REQUEST, "the key type is not supported"};
     const Result<void> allowed =

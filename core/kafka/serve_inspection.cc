@@ -79,6 +79,8 @@ DescribeProducersResponse::Partition describe_producers(const Term& term, Partit
         // The top bit stands for the id 0.
         result.producers.push_back({static_cast<std::int64_t>(each.producer_id.value & INT64_MAX),
                                     each.generation, static_cast<std::int32_t>(each.last_number)});
+        if (const auto* open = range->partition->transactions().find_open(each.producer_id))
+            result.producers.back().transaction_offset = offset_of(open->first);
     }
     described_count += result.producers.size();
     return result;

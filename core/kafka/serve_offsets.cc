@@ -7,6 +7,7 @@
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/modern_group.h"
 #include "core/kafka/topic_names.h"
+#include "core/kafka/transaction_access.h"
 
 namespace mortar::kafka {
 namespace {
@@ -14,6 +15,10 @@ namespace {
 constexpr std::size_t OFFSET_METADATA_BYTES_MAX = 4096;
 // Of OffsetCommit and OffsetFetch.
 constexpr std::int16_t OFFSETS_BY_ID_VERSION = 10;
+// Of TxnOffsetCommit.
+constexpr std::int16_t TXN_OFFSETS_ABORTABLE_VERSION = 4;
+constexpr std::int16_t TXN_OFFSETS_JOIN_VERSION = 5;
+constexpr std::int16_t TXN_OFFSETS_BY_ID_VERSION = 6;
 
 // As with a native group, a token that administers the topic may move the group too.
 Right right_to_move(const Call& call, std::string_view native_name) {
@@ -45,6 +50,49 @@ bool may_commit(const Call& call, std::string_view group, const TopicNames& topi
     return call.access.require(is_allowed, "start reserved group", group).ok();
 }
 
+struct CollectedOffsets {
+    Offsets offsets;
+    TopicNames topics;
+    std::vector<Code> codes;  // for each partition of the request
+};
+
+CollectedOffsets collect_offsets(const Call& call, Code code,
+                                 const std::vector<TopicOf<OffsetCommitRequest::Partition>>& topics,
+                                 bool has_ids) {
+    CollectedOffsets found;
+    for (const auto& [name, partitions, id] : topics) {
+        const FoundTopic topic =
+            has_ids ? find_for_group(call, code, id) : find_for_group(call, code, name);
+        for (const OffsetCommitRequest::Partition& partition : partitions) {
+            Code& refusal = found.codes.emplace_back(topic.code_of(partition.index));
+            if (refusal == Code::NONE && partition.metadata.size() > OFFSET_METADATA_BYTES_MAX)
+                refusal = Code::OFFSET_METADATA_TOO_LARGE;
+            if (refusal != Code::NONE) continue;
+            found.topics.insert(topic.native_name);
+            found.offsets[topic.key(partition.index)] = {partition.offset, partition.leader_epoch,
+                                                         std::string(partition.metadata),
+                                                         topic.created_by};
+        }
+    }
+    return found;
+}
+
+Code transactional_commit_code(Code code, std::int16_t version) {
+    switch (code) {
+        case Code::CONCURRENT_TRANSACTIONS:
+            return Code::COORDINATOR_LOAD_IN_PROGRESS;
+        case Code::PRODUCER_FENCED:
+            return Code::INVALID_PRODUCER_EPOCH;
+        case Code::INVALID_TXN_STATE:
+            return version >= TXN_OFFSETS_ABORTABLE_VERSION ? Code::TRANSACTION_ABORTABLE : code;
+        case Code::GROUP_ID_NOT_FOUND:
+        case Code::STALE_MEMBER_EPOCH:
+            return version >= TXN_OFFSETS_BY_ID_VERSION ? code : Code::ILLEGAL_GENERATION;
+        default:
+            return code;
+    }
+}
+
 // codes: one for each partition. Those that are NONE become `stored`.
 template <class Partition, class IndexOf>
 std::vector<TopicResult<PartitionCode>> codes_by_topic(
@@ -67,6 +115,8 @@ std::vector<TopicResult<PartitionCode>> codes_by_topic(
 struct TopicOffsets {
     Code code = Code::NONE;
     std::map<std::int32_t, CommittedOffset> partitions;
+    TopicId topic_id;
+    std::set<std::int32_t> unstable;
 };
 // By name and id. A request gives one of the two.
 using OffsetsByTopic = std::map<std::pair<std::string, Uuid>, TopicOffsets>;
@@ -76,9 +126,10 @@ OffsetsByTopic all_offsets(const Call& call, const Offsets& offsets) {
     for (const auto& offset : offsets) {
         const Topic* topic = topic_of(offset, call.node.catalog());
         if (topic == nullptr || !call.has_right(Right::SEE, topic->name)) continue;
-        found[{kafka_topic_name(topic->name).value_or(topic->name),
-               uuid_of(topic->topic_id, topic->created_by)}]
-            .partitions[offset.first.partition.value] = offset.second;
+        TopicOffsets& of_topic = found[{kafka_topic_name(topic->name).value_or(topic->name),
+                                        uuid_of(topic->topic_id, topic->created_by)}];
+        of_topic.topic_id = topic->topic_id;
+        of_topic.partitions[offset.first.partition.value] = offset.second;
     }
     return found;
 }
@@ -91,6 +142,7 @@ OffsetsByTopic named_offsets(const Call& call, const Offsets& offsets,
                                      ? call.find_topic(id, Right::SEE)
                                      : call.find_topic(name, Right::SEE);
         TopicOffsets& of_topic = found[{std::string(name), id}];
+        of_topic.topic_id = topic.topic_id;
         if (topic.code == Code::TOPIC_AUTHORIZATION_FAILED || topic.code == Code::UNKNOWN_TOPIC_ID)
             of_topic.code = topic.code;
         for (const std::int32_t index : partitions) {
@@ -102,6 +154,17 @@ OffsetsByTopic named_offsets(const Call& call, const Offsets& offsets,
         }
     }
     return found;
+}
+
+// A partition's new owner must not start from an offset that the old one's transaction may yet replace.
+void mark_unstable(OffsetsByTopic& found, const std::set<PartitionKey>& unstable) {
+    for (auto& [name, topic] : found) {
+        for (auto at = unstable.lower_bound({topic.topic_id, PartitionIndex(0)});
+             at != unstable.end() && at->topic_id == topic.topic_id; ++at) {
+            if (topic.partitions.contains(at->partition.value))
+                topic.unstable.insert(at->partition.value);
+        }
+    }
 }
 
 std::size_t memory_of(const OffsetsByTopic& found) {
@@ -142,7 +205,7 @@ std::int32_t usable_epoch(std::int32_t committed, std::int32_t current) {
 }
 
 OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group,
-                                         CopiedOffsetMemory& memory) {
+                                         bool requires_stable, CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
     if (const ModernGroup* modern =
             code == Code::NONE ? coordinator->find_modern(group.name) : nullptr)
@@ -152,6 +215,8 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
     const Offsets& offsets = stored == nullptr ? none : *stored;
     OffsetsByTopic found =
         group.topics ? named_offsets(call, offsets, *group.topics) : all_offsets(call, offsets);
+    if (code == Code::NONE && requires_stable)
+        mark_unstable(found, coordinator->log().transactions().unstable_offsets(group.name));
     if (code == Code::NONE && !memory.claim(memory_of(found)))
         code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
@@ -163,8 +228,9 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
     for (auto& [key, topic] : found) {
         result.topics.push_back({key.first, {}, key.second});
         for (auto& [index, committed] : topic.partitions) {
-            if (code != Code::NONE) {
-                result.topics.back().partitions.push_back({index, code});
+            if (code != Code::NONE || topic.unstable.contains(index)) {
+                result.topics.back().partitions.push_back(
+                    {index, code != Code::NONE ? code : Code::UNSTABLE_OFFSET_COMMIT});
                 continue;
             }
             result.topics.back().partitions.push_back(
@@ -214,24 +280,8 @@ bool is_modern_member(const Coordinator& coordinator, const MemberClaim& claim) 
 OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     auto [code, coordinator] =
         call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
-    Offsets offsets;
-    TopicNames topics;
-    std::vector<Code> codes;
-    for (const auto& [name, partitions, id] : request.topics) {
-        const FoundTopic topic = call.version >= OFFSETS_BY_ID_VERSION
-                                     ? find_for_group(call, code, id)
-                                     : find_for_group(call, code, name);
-        for (const OffsetCommitRequest::Partition& partition : partitions) {
-            Code& refusal = codes.emplace_back(topic.code_of(partition.index));
-            if (refusal == Code::NONE && partition.metadata.size() > OFFSET_METADATA_BYTES_MAX)
-                refusal = Code::OFFSET_METADATA_TOO_LARGE;
-            if (refusal != Code::NONE) continue;
-            topics.insert(topic.native_name);
-            offsets[topic.key(partition.index)] = {partition.offset, partition.leader_epoch,
-                                                   std::string(partition.metadata),
-                                                   topic.created_by};
-        }
-    }
+    auto [offsets, topics, codes] =
+        collect_offsets(call, code, request.topics, call.version >= OFFSETS_BY_ID_VERSION);
     if (code == Code::NONE && !may_commit(call, request.claim.group, topics, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code == Code::NONE && call.version >= 9 && request.claim.generation >= 0 &&
@@ -246,6 +296,30 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes, stored)};
 }
 
+TxnOffsetCommitResponse serve(Call& call, const TxnOffsetCommitRequest& request) {
+    using Joining = TransactionCoordinator::Joining;
+    const auto [opened, transactions] = open_transaction(call, request.claim);
+    if (opened == Code::NONE && call.version < TXN_OFFSETS_JOIN_VERSION &&
+        close_if_superseded(call, *transactions, request.claim, true))
+        return {};
+    // The log is open by now, so this does not suspend.
+    auto [code, groups] = opened == Code::NONE
+                              ? call.open_group(request.member.group, Right::CONSUME)
+                              : Call::OpenedGroup{transactional_commit_code(opened, call.version)};
+    auto [offsets, topics, codes] =
+        collect_offsets(call, code, request.topics, call.version >= TXN_OFFSETS_BY_ID_VERSION);
+    if (code == Code::NONE && request.member.group.empty()) code = Code::INVALID_GROUP_ID;
+    if (code == Code::NONE && !may_commit(call, request.member.group, topics, *groups))
+        code = Code::GROUP_AUTHORIZATION_FAILED;
+    if (code == Code::NONE && !offsets.empty()) {
+        code = transactions->add_offsets(
+            call.fiber, request.claim, request.member, std::move(offsets),
+            call.version >= TXN_OFFSETS_JOIN_VERSION ? Joining::IMPLICIT : Joining::EXPLICIT);
+    }
+    return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes,
+                           transactional_commit_code(code, call.version))};
+}
+
 OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
     OffsetFetchResponse response;
     CopiedOffsetMemory memory(call.node.response_memory);
@@ -254,7 +328,7 @@ OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {
     for (const OffsetFetchRequest::Group& group : request.groups) {
         if (!response.groups.empty()) call.node.env.scheduler.yield_if_due(call.fiber);
         if (group.topics || fetched_whole.insert(group.name).second)
-            response.groups.push_back(fetch_offsets(call, group, memory));
+            response.groups.push_back(fetch_offsets(call, group, request.requires_stable, memory));
     }
     return response;
 }

@@ -1,36 +1,56 @@
 #include "core/kafka/term.h"
 
 namespace mortar::kafka {
+namespace {
+
+OffsetLog::Parts log_parts(const NodeParts& node, Term& term) {
+    const peer::ClusterId& id = node.promises.cluster_id();
+    const std::uint64_t digest = load_be<std::uint64_t>(&id[0]) ^ load_be<std::uint64_t>(&id[8]);
+    return {node.env,       node.metadata,
+            node.keeper,    term.serving.publisher,
+            term.retention, term.view,
+            term.reader,    node.partitions,
+            node.journal,   !node.replica.is_single(),
+            digest};
+}
+
+}  // namespace
 
 Term::Term(const NodeParts& node, Serving& services, RetentionService& retention_service,
-           const Coordinator::Options& options)
+           const TermOptions& options, std::function<std::int64_t()> new_producer_id)
     : leader_epoch(node.replica.status().leader_epoch),
       serving(services),
       retention(retention_service),
       view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
-      reader(node.env, view, *serving.messages, options.check_lease),
-      coordinator({node.env, node.metadata, node.keeper, serving.publisher, retention, view, reader,
-                   node.partitions, node.journal, !node.replica.is_single()},
-                  options) {}
+      reader(node.env, view, *serving.messages, options.groups.check_lease),
+      coordinator(log_parts(node, *this), options.groups),
+      transactions(log_parts(node, *this), coordinator, options.transactions,
+                   std::move(new_producer_id)) {}
 
-Terms::Terms(const NodeParts& node, Coordinator::Options options, bool has_listener)
-    : node_(node), options_(std::move(options)), has_listener_(has_listener) {
-    if (!has_listener) options_.offsets_retention = {};  // no client can keep its group in use
-    options_.check_lease = [&gate = node.gate] { return gate.check_read(); };
+Terms::Terms(const NodeParts& node, TermOptions options, bool has_listener)
+    : node_(node),
+      options_(std::move(options)),
+      producer_ids_(options_.node_index, node.env.rng.stream("kafka.producers").next()),
+      has_listener_(has_listener) {
+    // No client can keep its group or its transactional id in use.
+    if (!has_listener) options_.groups.offsets_retention = options_.transactions.id_expiration = {};
+    options_.groups.check_lease = [&gate = node.gate] { return gate.check_read(); };
 }
 
 Result<std::shared_ptr<Term>> Terms::enter() const {
-    MORTAR_TRY(options_.check_lease());
+    MORTAR_TRY(options_.groups.check_lease());
     if (node_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     return std::shared_ptr<Term>(node_.gate.serving(), term_.get());
 }
 
 void Terms::on_term_started(Serving& serving, RetentionService& retention, Group& fibers) {
-    term_ = std::make_unique<Term>(node_, serving, retention, options_);
+    term_ = std::make_unique<Term>(node_, serving, retention, options_,
+                                   [this] { return new_producer_id(); });
     retention.set_kafka_groups(&term_->coordinator.holds());
     // Without a listener no group can appear, but those of earlier leaders still hold their messages.
     if (has_listener_ || node_.metadata.catalog().kafka_offsets_topic() != TopicId(0))
         term_->coordinator.start(fibers);
+    term_->transactions.start(fibers);
 }
 
 void Terms::on_term_ended() {

@@ -59,10 +59,8 @@ Acl take_acl(ByteReader& reader) {
 
 Result<void> check_acl(const Acl& acl) {
     if (acl.user != ACL_WILDCARD) MORTAR_TRY(check_user_name(acl.user));
-    if (acl.kind < ResourceKind::TOPIC || acl.kind > ResourceKind::CLUSTER)
-        return bad_acl(
-            "only topics, groups and the cluster have ACLs: there are no transactions or "
-            "delegation tokens");
+    if (acl.kind < ResourceKind::TOPIC || acl.kind > ResourceKind::TRANSACTIONAL_ID)
+        return bad_acl("only topics, groups, transactional ids and the cluster have ACLs");
     if (acl.right < Right::ALL || acl.right > Right::PUBLISH_IDEMPOTENTLY)
         return bad_acl("that is not an operation on a topic, a group or the cluster");
     if (acl.name.empty() || acl.name.size() > ACL_NAME_BYTES_MAX)
@@ -80,7 +78,7 @@ bool Acl::covers(std::string_view resource) const {
 
 std::string Acl::to_string() const {
     if (!check_acl(*this).ok()) return "invalid";
-    constexpr std::array KINDS = {"", "", "Topic", "Group", "Cluster"};
+    constexpr std::array KINDS = {"", "", "Topic", "Group", "Cluster", "TransactionalId"};
     constexpr std::array RIGHTS = {"",
                                    "",
                                    "All",

@@ -15,11 +15,18 @@ enum class GroupRecord : std::uint8_t {
     GROUP_DELETED = 4,
     USAGE = 5,          // from storage format 4
     MEMBER_UPDATE = 6,  // from storage format 4
+    // From storage format 4. These name a transactional id in place of a group.
+    TRANSACTION = 7,
+    TRANSACTION_ADDITION = 8,
+    TRANSACTION_COMMIT = 9,
+    TRANSACTION_DELETED = 10,
 };
 
 struct GroupRecordHead {
     GroupRecord type;
     std::string_view group;
+
+    bool is_of_transaction() const { return type >= GroupRecord::TRANSACTION; }
 };
 
 inline std::optional<GroupRecordHead> read_group_record_head(ByteReader& reader) {

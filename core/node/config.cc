@@ -613,6 +613,14 @@ constexpr Key KEYS[] = {
         "kafka_consumer_heartbeat_interval_ms",
         "time between the heartbeats of such a member, at most a third of its session, 50..60000",
         "50..60000", 50, 60'000),
+    number_key<&Config::kafka_transaction_timeout_ms_max>(
+        "kafka_transaction_timeout_ms_max",
+        "the longest transaction.timeout.ms that a producer may set, 1000..2147483647",
+        "1000..2147483647", 1000, INT32_MAX),
+    number_key<&Config::kafka_transactional_id_expiration_ms>(
+        "kafka_transactional_id_expiration_ms",
+        "an unused transactional id is deleted after this time, 1000..2147483647",
+        "1000..2147483647", 1000, INT32_MAX),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),

@@ -62,6 +62,8 @@ struct Config {
     std::uint32_t kafka_initial_rebalance_delay_ms = 3000;
     std::uint32_t kafka_consumer_session_timeout_ms = 45'000;
     std::uint32_t kafka_consumer_heartbeat_interval_ms = 5000;
+    std::uint32_t kafka_transaction_timeout_ms_max = 3'600'000;
+    std::uint32_t kafka_transactional_id_expiration_ms = 604'800'000;
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};

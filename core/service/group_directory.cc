@@ -38,6 +38,11 @@ std::optional<std::uint64_t> GroupDirectory::free_bytes(GroupKind kind) const {
     return provider.ok() ? (*provider)->free_bytes() : std::nullopt;
 }
 
+std::optional<TransactionReport> GroupDirectory::find_transaction(ProducerId producer_id) const {
+    const Result<GroupProvider*> provider = provider_of(GroupKind::KAFKA);
+    return provider.ok() ? (*provider)->find_transaction(producer_id) : std::nullopt;
+}
+
 Result<GroupProvider*> GroupDirectory::provider_of(GroupKind kind) const {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     const auto found = providers_.find(kind);

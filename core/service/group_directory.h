@@ -25,6 +25,13 @@ struct GroupTarget {
     std::vector<ReadPosition> positions;
 };
 
+// A Kafka transaction that has not ended.
+struct TransactionReport {
+    std::string transactional_id;  // printable, and cut if it is long
+    Duration age;
+    Duration timeout;
+};
+
 class GroupProvider {
   public:
     virtual ~GroupProvider() = default;
@@ -39,6 +46,9 @@ class GroupProvider {
     virtual Result<void> remove(Fiber& fiber, const GroupReport& group) = 0;
     // The memory that is left for new groups. Nothing if it has no limit, or this node does not lead.
     virtual std::optional<std::uint64_t> free_bytes() const { return std::nullopt; }
+    virtual std::optional<TransactionReport> find_transaction(ProducerId) const {
+        return std::nullopt;
+    }
 };
 
 class GroupDirectory {
@@ -58,6 +68,8 @@ class GroupDirectory {
                       const GroupTarget& target);
     Result<void> remove(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name);
     std::optional<std::uint64_t> free_bytes(GroupKind kind) const;
+    // Nothing unless this node leads, and has loaded the transactions.
+    std::optional<TransactionReport> find_transaction(ProducerId producer_id) const;
 
   private:
     Result<GroupProvider*> provider_of(GroupKind kind) const;

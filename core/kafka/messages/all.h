@@ -12,3 +12,4 @@
 #include "core/kafka/messages/records.h"
 #include "core/kafka/messages/security.h"
 #include "core/kafka/messages/topics.h"
+#include "core/kafka/messages/transactions.h"

@@ -177,6 +177,7 @@ struct DescribeProducersResponse {
         std::int64_t producer_id = -1;
         std::int32_t producer_epoch = -1;
         std::int32_t last_sequence = -1;
+        std::int64_t transaction_offset = -1;  // at which its open transaction begins
     };
     struct Partition {
         std::int32_t index = 0;
@@ -198,7 +199,7 @@ struct DescribeProducersResponse {
                     f("LastSequence", producer.last_sequence);
                     f.ignored("LastTimestamp", std::int64_t{-1});
                     f.ignored("CoordinatorEpoch", std::int32_t{-1});
-                    f.ignored("CurrentTxnStartOffset", std::int64_t{-1});
+                    f("CurrentTxnStartOffset", producer.transaction_offset);
                 });
             });
         });

@@ -75,11 +75,12 @@ struct OffsetFetchRequest {
         }
     };
     std::vector<Group> groups;
+    bool requires_stable = false;
 
     void fields(auto& f) {
         if (f.version() < 8) only(groups).fields(f);
         f.array("Groups", groups, since(8), [&](auto& group) { group.fields(f); });
-        f.ignored("RequireStable", false, since(7));  // asks to wait for open transactions
+        f("RequireStable", requires_stable, since(7));
     }
 };
 

@@ -78,8 +78,8 @@ class Users(ConfluentCase):
         self.tool("ConfigCommand", "--describe --entity-type users", says="'billing' are SCRAM-SHA-512=iterations=8192")
         self.tool("AclCommand", "--add --allow-principal User:shop --producer --topic ord --resource-pattern-type prefixed")
         self.tool("AclCommand", "--add --allow-principal User:billing --allow-host 127.0.0.1 --consumer --topic * --group billing")
-        self.tool("AclCommand", "--add --allow-principal User:shop --transactional-id t", code=1, says="there are no transactions")
-        self.assertEqual(self.tool("AclCommand", "--list").count("principal=User:"), 6)
+        self.tool("AclCommand", "--add --allow-principal User:shop --transactional-id t --operation Write")
+        self.assertEqual(self.tool("AclCommand", "--list").count("principal=User:"), 7)
 
         def command(user, mode, *group):
             return [*self.driver("java4"), mode, self.cluster.bootstrap, "orders", *group, *self.java_login(*user)]

@@ -1,0 +1,30 @@
+// How a request reaches the transaction coordinator, and which transactional ids its client may use (docs/transactions.md).
+// Errors:   TRANSACTIONAL_ID_AUTHORIZATION_FAILED; those of TransactionCoordinator::open.
+// Suspends: open_transactions, open_transaction.
+#pragma once
+
+#include "core/kafka/call.h"
+
+namespace mortar::kafka {
+
+// As far as the name tells. It also fails before storage format 4, because every client takes that code as final.
+Status check_transactional_id(const Call& call, Right right, std::string_view id);
+// A token's patterns may cover the ids of other applications, whose producers it must not fence.
+bool may_share_id(const Call& call, Right right, std::string_view id, std::uint64_t owner_id);
+// The same, but a denial is logged.
+Code check_id_owner(const Call& call, Right right, std::string_view id,
+                    const TransactionCoordinator& coordinator);
+
+struct OpenedTransactions {
+    Code code = Code::NONE;
+    std::shared_ptr<TransactionCoordinator> coordinator = nullptr;  // null unless code is NONE
+};
+OpenedTransactions open_transactions(const Call& call, OffsetLog::Use use = OffsetLog::Use::READ);
+// For a request of the id's producer.
+OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim,
+                                    OffsetLog::Use use = OffsetLog::Use::READ);
+// Before KIP-890, nothing in a request says which transaction it belongs to. A client that still means it connects again.
+bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
+                         const ProducerClaim& claim, bool has_offsets = false);
+
+}  // namespace mortar::kafka

@@ -39,6 +39,8 @@ class BatchCursor {
     Result<ByteSpan> read_bytes(Yielder& yielder, std::size_t count);
     // Validates the body without holding it.
     Result<void> check(Yielder& yielder);
+    // Whether any checked message had a null key.
+    bool has_null_key() const { return has_null_key_; }
 
     // How many decompressed bytes it has passed.
     std::uint64_t position() const { return fetched_bytes_ - piece_bytes(); }
@@ -73,6 +75,7 @@ class BatchCursor {
     std::uint64_t fetched_bytes_ = 0;
     std::optional<Error> error_;
     bool is_portable_ = true;
+    bool has_null_key_ = false;
     std::uint32_t header_count_ = 0;  // of all checked messages
 
     std::uint32_t begun_count_ = 0;

@@ -12,14 +12,15 @@ Result<BatchView> open_produced_batch(ByteSpan sent) {
     };
     const ByteSpan stored = MORTAR_TRY(unwrap_batch(sent));
     BatchView batch = MORTAR_TRY(view_batch(stored));
-    if ((batch.other_attributes & (BatchHead::TRANSACTIONAL | BatchHead::CONTROL)) != 0)
-        return invalid("transactions are not supported");
+    if (batch.is_control()) return invalid("only the broker writes control batches");
+    if (batch.is_transactional() && batch.producer_id < 0)
+        return invalid("the batch is transactional, but has no producer id");
     if (batch.count == 0 || batch.count > INT32_MAX || batch.last_offset_delta != batch.count - 1)
         return invalid("the batch's record count does not fit its offsets");
     if (batch.producer_id >= 0 && (batch.producer_epoch < 0 || batch.first_sequence < 0))
         return invalid("the batch has a producer id, but no epoch or sequence");
     batch.has_append_time = false;
-    batch.other_attributes = 0;
+    batch.other_attributes &= BatchHead::TRANSACTIONAL;
     return batch;
 }
 
@@ -37,6 +38,7 @@ Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const 
         summary.highest_timestamp = std::max(summary.highest_timestamp, timestamp);
     }
     summary.decompressed_bytes = cursor.position();
+    summary.has_null_key = cursor.has_null_key();
     summary.has_portable_messages = cursor.has_portable_messages();
     summary.has_portable_compression = cursor.has_portable_compression();
     return summary;

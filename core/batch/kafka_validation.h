@@ -17,6 +17,7 @@ struct BatchSummary {
     std::uint64_t decompressed_bytes = 0;
     bool has_consecutive_offsets = true;
     // See BatchCursor.
+    bool has_null_key = false;
     bool has_portable_messages = true;
     bool has_portable_compression = true;
 };

@@ -15,6 +15,7 @@ Code produce_code(const Error& error) {
     if (error.code == ErrorCode::TIMED_OUT) return Code::REQUEST_TIMED_OUT;
     // For a batch, it means that the partition's log failed.
     if (error.code == ErrorCode::READ_ONLY_DEGRADED) return Code::KAFKA_STORAGE_ERROR;
+    if (error.code == ErrorCode::PRODUCER_SEQ_INVALID) return Code::INVALID_TXN_STATE;
     return partition_code(error);
 }
 
@@ -24,7 +25,7 @@ bool is_retried(Code code, std::uint32_t record_count) {
     return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
            code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
            code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE ||
-           code == Code::UNKNOWN_TOPIC_ID;
+           code == Code::UNKNOWN_TOPIC_ID || code == Code::CONCURRENT_TRANSACTIONS;
 }
 
 class BatchAppender {
@@ -57,6 +58,7 @@ class BatchAppender {
             const std::optional<Status> status = MORTAR_TRY(append_whole());
             if (status) return *status;
         }
+        if (view_.is_transactional()) return refuse(refusal_to_unpack());
         Result<Status> status = append_unpacked();
         if (!status.is(ErrorCode::LIMIT_REACHED)) return status;
         const char* scope = call_.node.catalog().features().stored_batches
@@ -66,6 +68,15 @@ class BatchAppender {
         return make_error(ErrorCode::LIMIT_REACHED, status.error().detail + scope);
     }
 
+    // Single records cannot be part of a transaction.
+    Status refusal_to_unpack() const {
+        if (!call_.node.catalog().features().transactions)
+            return {Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+                    "transactions need storage format 4: run mortarmq cluster upgrade"};
+        return {Code::MESSAGE_TOO_LARGE,
+                "a transactional batch takes at most 15.75 MiB in the topic's codec"};
+    }
+
     // Nothing if the batch has to be unpacked instead.
     Result<std::optional<Status>> append_whole() {
         const CodecRunner runner{env_.clock, call_.node.codecs, call_.node.codec_memory,
@@ -73,6 +84,8 @@ class BatchAppender {
         WholeBatch whole(batch_.sent, view_);
         MORTAR_TRY(whole.validate(call_.fiber, runner));
         bool can_stay_whole = whole.summary().has_portable_messages;
+        if (!can_stay_whole && view_.is_transactional())
+            return make_error(ErrorCode::MALFORMED_PAYLOAD, "a record has irregular lengths");
         // It is rewritten after its first turn, so that few of the waiting connections hold a copy.
         for (bool had_turn = false; can_stay_whole; had_turn = true) {
             MORTAR_TRY(wait_for_turn({whole.stored_bytes(), had_turn}));
@@ -108,6 +121,11 @@ class BatchAppender {
         batch.key = batch_.key;
         batch.origin = pending_->batch.origin;
         batch.timeout = batch_.deadline - env_.clock.recent();
+        if (view_.is_transactional()) {
+            Status admitted =
+                batch_.transaction.admit(batch_.key, {view_.producer_id, view_.producer_epoch});
+            if (!admitted.ok()) return admitted;
+        }
         if (pending_->failed != nullptr &&
             may_overtake(batch, pending_->failed->position_of(pending_->batch)))
             return {Code::NOT_ENOUGH_REPLICAS, "an earlier batch may be missing: retry in order"};

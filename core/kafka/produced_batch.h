@@ -1,12 +1,13 @@
 // Takes one batch of a Produce request from its bytes to the Publisher.
 // Suspends:  append_batch, while it validates or compresses a large batch and while it waits for its turn. Its connection reads
 //            nothing meanwhile, so batches stay in order.
-// Invariant: whatever other fibers can change is checked after the last suspension: the lease, the room, the topic's settings and
-//            the producer's sequence.
+// Invariant: whatever other fibers can change is checked after the last suspension: the lease, the room, the topic's settings,
+//            the producer's sequence and its transaction.
 #pragma once
 
 #include "core/kafka/call.h"
 #include "core/kafka/messages/records.h"
+#include "core/kafka/produce_transaction.h"
 
 namespace mortar::kafka {
 
@@ -34,6 +35,7 @@ struct ProducedBatch {
     bool has_acks_all = false;
     MonoTime turn_deadline;
     MonoTime deadline;  // for its validation and its commit
+    ProduceTransaction& transaction;
 };
 
 // The caller holds the term. It takes `pending` unless it returns an error.

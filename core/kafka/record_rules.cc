@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/base/cleanup_policy.h"
 #include "core/service/setting_definitions.h"
 
 namespace mortar::kafka {
@@ -47,6 +48,7 @@ RecordRules::RecordRules(const TopicSettings& settings) {
     in_sync_count_min = number(SETTING_IN_SYNC_REPLICAS, 1);
     const auto type = settings.find(SETTING_TIMESTAMP_TYPE);
     uses_append_time = type != settings.end() && type->second == "LogAppendTime";
+    needs_keys = cleanup_policy(settings).compacts;
     compression = compression_of(settings);
     if (!compression) return;
     if (const auto level = number_setting(
@@ -66,6 +68,8 @@ Status RecordRules::check(const BatchHead& head, const BatchSummary& summary,
             Code::INVALID_RECORD,
             "a record has " + std::to_string(summary.largest_message_bytes) + " bytes",
             SETTING_DECOMPRESSED_BYTES, decompressed_bytes_max);
+    if (needs_keys && summary.has_null_key)
+        return {Code::INVALID_RECORD, "the topic is compacted, so each record needs a key"};
     if (uses_append_time || summary.lowest_timestamp > summary.highest_timestamp) return {};
     const Status lowest = check_timestamp(*this, summary.lowest_timestamp, now_unix_ms);
     return lowest.ok() ? check_timestamp(*this, summary.highest_timestamp, now_unix_ms) : lowest;

@@ -24,6 +24,7 @@ struct RecordRules {
     std::int64_t after_ms_max = INT64_MAX;
     std::int64_t in_sync_count_min = 1;
     bool uses_append_time = false;
+    bool needs_keys = false;
     std::optional<Compression> compression;  // nothing: the producer's
     std::optional<int> compression_level;
 };

@@ -1,4 +1,4 @@
-// Produce and InitProducerId. The response grows as the batches are appended, and each commit fills in its offset.
+// Produce. The response grows as the batches are appended, and each commit fills in its offset.
 #include "core/batch/kafka_batch.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
@@ -24,7 +24,7 @@ BatchOrigin origin_of(const BatchHead& head) {
     return {ProducerId(head.producer_id == 0 ? std::uint64_t{1} << 63
                                              : static_cast<std::uint64_t>(head.producer_id)),
             static_cast<std::uint16_t>(head.producer_epoch),
-            static_cast<std::uint32_t>(head.first_sequence)};
+            static_cast<std::uint32_t>(head.first_sequence), false, head.is_transactional()};
 }
 
 class Produce {
@@ -39,6 +39,7 @@ class Produce {
         } else if (const Result<void> read = serve_stream(*request_.stream); !read.ok()) {
             call_.close_reason = read.error().to_string();
         }
+        transaction_.await_joins();
         body_->leaders = hints_.addresses();
         return body_;
     }
@@ -114,6 +115,7 @@ class Produce {
         std::unique_ptr<PendingBatch> pending = make_pending(batch);
         Status status = check_request();
         if (status.ok()) status.code = topic.code_of(batch.partition);
+        if (status.ok()) status.code = transaction_.open();
         if (status.ok() && batch.is_too_large) {
             status = {Code::MESSAGE_TOO_LARGE, "a batch has at most 16 MiB"};
             call_.refusal = status.message;
@@ -143,9 +145,6 @@ class Produce {
     }
 
     Status check_request() const {
-        if (request_.transactional_id)
-            return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-                    "MortarMQ does not support transactions"};
         if (request_.acks < -1 || request_.acks > 1)
             return {Code::INVALID_REQUIRED_ACKS, "acks must be 0, 1 or -1"};
         return {};
@@ -167,7 +166,8 @@ class Produce {
             .sent = sent,
             .has_acks_all = request_.acks == -1,
             .turn_deadline = began_at_ + (responds_early ? timeout_ / 2 : timeout_),
-            .deadline = received_at_ + timeout_};
+            .deadline = received_at_ + timeout_,
+            .transaction = transaction_};
         Status status = append_batch(call_, *publisher_, batch, pending);
         if (status.ok()) has_published_ = true;
         return status;
@@ -178,6 +178,7 @@ class Produce {
     Env& env_;
     Duration timeout_;
     LeaderHints hints_{call_};
+    ProduceTransaction transaction_{call_, request_.transactional_id};
     std::shared_ptr<ProduceResponse> body_ = std::make_shared<ProduceResponse>();
     MonoTime began_at_ = env_.clock.recent();
     MonoTime received_at_ = began_at_;  // of the current batch
@@ -190,17 +191,6 @@ class Produce {
 
 std::shared_ptr<ProduceResponse> serve(Call& call, const ProduceRequest& request) {
     return Produce(call, request).run();
-}
-
-InitProducerIdResponse serve(Call& call, const InitProducerIdRequest& request) {
-    if (request.transactional_id) return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED};
-    if (call.user() != nullptr && !call.user()->may_publish_somewhere() &&
-        !call.require_on_cluster(Right::PUBLISH_IDEMPOTENTLY, "publish to any topic").ok())
-        return {Code::CLUSTER_AUTHORIZATION_FAILED};
-    if ((request.producer_id == -1) != (request.producer_epoch == -1))
-        return {Code::INVALID_REQUEST};
-    // Without a transactional id, a producer that has an id gets a new one too.
-    return {Code::NONE, call.node.producer_ids.next(call.node.env.clock.wall_unix_ms()), 0};
 }
 
 }  // namespace mortar::kafka

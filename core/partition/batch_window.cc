@@ -11,15 +11,15 @@ constexpr std::size_t USUAL_PACKED_BATCH_BYTES = 4;
 constexpr unsigned GENERATION_SHIFT = 48;
 constexpr std::uint64_t BATCH_NUMBER_MASK = (std::uint64_t{1} << 31) - 1;
 
-std::uint16_t generation_of(ProducerSeq seq) {
-    return static_cast<std::uint16_t>(seq.value >> GENERATION_SHIFT);
-}
-
 std::uint32_t number_of(ProducerSeq seq) {
     return static_cast<std::uint32_t>((seq.value - 1) & BATCH_NUMBER_MASK);
 }
 
 }  // namespace
+
+std::uint16_t generation_of(ProducerSeq seq) {
+    return static_cast<std::uint16_t>(seq.value >> GENERATION_SHIFT);
+}
 
 BatchVerdict BatchWindows::check(const BatchOrigin& origin, std::uint32_t count) const {
     using Kind = BatchVerdict::Kind;
@@ -37,6 +37,7 @@ BatchVerdict BatchWindows::check(const BatchOrigin& origin, std::uint32_t count)
     const std::vector<Batch>& batches = found->second->batches;
     const std::uint16_t generation = generation_of(batches.back().first_seq);
     if (origin.generation < generation) return {Kind::FENCED};
+    if (origin.generation < found->second->marker_generation) return {Kind::FENCED};
     if (origin.generation > generation)
         return origin.first_number == 0 ? starts : BatchVerdict{Kind::OUT_OF_ORDER};
     for (const Batch& batch : batches) {
@@ -54,13 +55,17 @@ std::vector<BatchWindows::Progress> BatchWindows::progress() const {
     for (const Producer& producer : producers_) {
         const Batch& batch = producer.batches.back();
         const ProducerSeq last = batch.first_seq.plus(batch.count - 1);
-        all.push_back({producer.producer_id, generation_of(last), number_of(last)});
+        if (producer.marker_generation > generation_of(last)) {
+            all.push_back({producer.producer_id, producer.marker_generation, UINT32_MAX});
+        } else {
+            all.push_back({producer.producer_id, generation_of(last), number_of(last)});
+        }
     }
     return all;
 }
 
 void BatchWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
-                             const BatchMark& mark) {
+                             const BatchMark& mark, const TransactionIndex& transactions) {
     if (!mark.is_last) {
         unfinished_from_ = Sequence(sequence.value - mark.index);
         return;
@@ -73,7 +78,21 @@ void BatchWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq, S
         batches.clear();
     if (batches.size() == BATCH_WINDOW_COUNT) batches.erase(batches.begin());
     batches.push_back(batch);
-    if (producers_.size() <= BATCH_PRODUCER_COUNT_MAX) return;
+    while (producers_.size() > BATCH_PRODUCER_COUNT_MAX + transactions.open().size())
+        forget_oldest(transactions);
+}
+
+void BatchWindows::on_marker(ProducerId producer_id, std::uint16_t generation) {
+    unfinished_from_.reset();
+    if (!knows(producer_id)) return;
+    Producer& producer = touch(producer_id);
+    producer.marker_generation = std::max(producer.marker_generation, generation);
+}
+
+// The retry of a forgotten producer would be stored twice, and its transaction would commit both copies.
+void BatchWindows::forget_oldest(const TransactionIndex& transactions) {
+    while (transactions.find_open(producers_.front().producer_id) != nullptr)
+        touch(producers_.front().producer_id);
     highest_forgotten_ = std::max(highest_forgotten_, producers_.front().producer_id);
     by_id_.erase(producers_.front().producer_id);
     producers_.pop_front();
@@ -95,7 +114,6 @@ std::size_t BatchWindows::Producer::batches_through(Sequence last) const {
 }
 
 void BatchWindows::encode(ByteWriter& writer, Sequence last, WindowEncoding encoding) const {
-    if (encoded_bytes(last, encoding) == 0) return;
     writer.id(highest_forgotten_);
     writer.u32(static_cast<std::uint32_t>(std::ranges::count_if(
         producers_, [last](const Producer& each) { return each.batches_through(last) > 0; })));
@@ -151,7 +169,7 @@ std::size_t BatchWindows::encoded_bytes(Sequence last, WindowEncoding encoding) 
 bool BatchWindows::decode(ByteReader& reader, WindowEncoding encoding) {
     highest_forgotten_ = reader.id<ProducerId>();
     const std::uint32_t producer_count = reader.u32();
-    if (producer_count > BATCH_PRODUCER_COUNT_MAX) return false;
+    if (producer_count > BATCH_PRODUCER_COUNT_MAX + OPEN_TRANSACTION_COUNT_MAX) return false;
     for (std::uint32_t i = 0; i < producer_count; ++i) {
         const auto producer_id = reader.id<ProducerId>();
         const std::size_t count = reader.u8();
@@ -171,10 +189,32 @@ bool BatchWindows::decode(ByteReader& reader, WindowEncoding encoding) {
     return !reader.failed();
 }
 
+ByteVector BatchWindows::encode_generations(Sequence last) const {
+    ByteVector bytes;
+    ByteWriter writer(bytes);
+    for (const Producer& producer : producers_) {
+        if (producer.marker_generation <= generation_of(producer.batches.back().first_seq) ||
+            producer.batches_through(last) == 0)
+            continue;
+        writer.id(producer.producer_id);
+        writer.u16(producer.marker_generation);
+    }
+    return bytes;
+}
+
+bool BatchWindows::decode_generations(ByteReader& reader) {
+    while (!reader.failed() && reader.remaining() > 0) {
+        const auto found = by_id_.find(reader.id<ProducerId>());
+        if (found == by_id_.end()) return false;
+        found->second->marker_generation = reader.u16();
+    }
+    return !reader.failed();
+}
+
 BatchWindows BatchWindows::clone() const {
     BatchWindows copy;
     for (const Producer& producer : producers_)
-        copy.touch(producer.producer_id).batches = producer.batches;
+        copy.touch(producer.producer_id) = producer;
     copy.highest_forgotten_ = highest_forgotten_;
     copy.unfinished_from_ = unfinished_from_;
     return copy;

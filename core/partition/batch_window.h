@@ -2,6 +2,7 @@
 // Shape:     per producer its last five batches. A producer numbers its records from 0 modulo 2^31, and starts again at 0 in each
 //            new generation. A record's producer_seq holds the generation in its top 16 bits, and below them counts from 1
 //            without wrapping, so that it ascends like that of any other producer.
+//            The marker of a transaction may begin a new generation.
 // Owns:      its state, which is a pure function of the records that were fed, in log order.
 #pragma once
 
@@ -11,11 +12,13 @@
 #include <vector>
 
 #include "core/batch/batch_mark.h"
+#include "core/partition/transaction_index.h"
 
 namespace mortar {
 
-inline constexpr std::size_t BATCH_PRODUCER_COUNT_MAX = 4096;  // remembered in a partition
-inline constexpr std::size_t BATCH_WINDOW_COUNT = 5;           // batches remembered of each
+// Remembered in a partition, besides those that have a transaction open there.
+inline constexpr std::size_t BATCH_PRODUCER_COUNT_MAX = 4096;
+inline constexpr std::size_t BATCH_WINDOW_COUNT = 5;  // batches remembered of each
 
 // How deduplication state is stored. The values are the versions of its file.
 enum class WindowEncoding : std::uint8_t {
@@ -23,12 +26,15 @@ enum class WindowEncoding : std::uint8_t {
     PACKED = 2,  // needs storage format 4
 };
 
+std::uint16_t generation_of(ProducerSeq seq);
+
 // Who sent a batch, as the producer states it.
 struct BatchOrigin {
     ProducerId producer_id;  // 0: the batch is not deduplicated
     std::uint16_t generation = 0;
     std::uint32_t first_number = 0;  // below 2^31
     bool resumes = false;            // the producer will send no earlier batch
+    bool is_transactional = false;
     bool operator==(const BatchOrigin&) const = default;
 };
 
@@ -52,23 +58,28 @@ class BatchWindows {
     struct Progress {
         ProducerId producer_id;
         std::uint16_t generation = 0;
-        std::uint32_t last_number = 0;
+        std::uint32_t last_number = 0;  // UINT32_MAX if the generation has no batch yet
     };
     // Of each remembered producer.
     std::vector<Progress> progress() const;
     void on_record(ProducerId producer_id, ProducerSeq producer_seq, Sequence sequence,
-                   const BatchMark& mark);
+                   const BatchMark& mark, const TransactionIndex& transactions = {});
+    void on_marker(ProducerId producer_id, std::uint16_t generation);
     void on_other_record() { unfinished_from_.reset(); }
     // The first record of the batch, if the last record that was fed did not end it. It is not encoded, because only committed
     // state is saved.
     std::optional<Sequence> unfinished_from() const { return unfinished_from_; }
 
-    // Leaves out the batches that end after `last`. Writes nothing if there never was a producer.
+    // Leaves out the batches that end after `last`.
     void encode(ByteWriter& writer, Sequence last, WindowEncoding encoding) const;
-    // An estimate for PACKED.
+    // An estimate for PACKED. 0 if there never was a producer.
     std::size_t encoded_bytes(Sequence last, WindowEncoding encoding) const;
     // False if the bytes are invalid.
     bool decode(ByteReader& reader, WindowEncoding encoding);
+    // The generations that markers began and no batch has used yet, of the same producers. Empty if there are none.
+    ByteVector encode_generations(Sequence last) const;
+    // Reads to the end, after `decode`.
+    bool decode_generations(ByteReader& reader);
     BatchWindows clone() const;
 
   private:
@@ -80,12 +91,14 @@ class BatchWindows {
     struct Producer {
         ProducerId producer_id;
         std::vector<Batch> batches;  // oldest first, all of one generation
+        std::uint16_t marker_generation = 0;
 
         std::size_t batches_through(Sequence last) const;
         void encode_batches(ByteWriter& writer, std::size_t count, WindowEncoding encoding) const;
         Batch decode_next_batch(ByteReader& reader, WindowEncoding encoding) const;
     };
     Producer& touch(ProducerId producer_id);
+    void forget_oldest(const TransactionIndex& transactions);
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;

@@ -20,6 +20,8 @@ const ProducerWindows* CommittedWindows::advance(Sequence committed) {
         windows_.apply(pending_.front());
         newest_ = pending_.front().last;
     }
+    // A start file has only open transactions.
+    windows_.transactions().forget(newest_, newest_);
     return newest_ <= committed ? &windows_ : nullptr;
 }
 

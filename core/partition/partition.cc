@@ -221,8 +221,11 @@ WindowEncoding Partition::stored_window_encoding() const {
 }
 
 Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& schedule) {
+    // A log that was corrupt when it was opened has no windows. Saving none would make its aborted records visible.
+    if (faulty_from()) return {};
     const WindowEncoding encoding = stored_window_encoding();
-    const std::size_t windows_bytes = windows_.bytes_through(log_->last_sequence(), encoding);
+    const std::size_t windows_bytes =
+        windows_.bytes_through(log_->last_sequence(), encoding) + transactions().encoded_bytes();
     if (!schedule.is_due(*log_, windows_bytes, encoding)) {
         MORTAR_SOMETIMES(true, "windows: a checkpoint does not save them");
         schedule.remove_obsolete_file(fiber, parts_.env.disk, partition_folder(key_),
@@ -241,6 +244,18 @@ Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& sched
                             committed_, fate, encoding, std::move(buffer)));
     if (readable_seq() >= through) schedule.on_saved(through);
     return {};
+}
+
+// --- transactions
+
+Sequence Partition::stable_seq() const {
+    return transactions().stable_at(readable_seq());
+}
+
+bool Partition::is_aborted(const Record& record) const {
+    const AbortList& aborted = transactions().aborted();
+    return record.sequence <= aborted.last_marker() && is_transactional(record) &&
+           aborted.covers(record.producer_id, record.sequence);
 }
 
 // --- commit and quarantine
@@ -291,6 +306,7 @@ void Partition::set_availability(Availability availability) {
 
 void Partition::note_readable() {
     readable_seen_ = std::max(readable_seen_, readable_seq());
+    if (!transactions().is_empty()) windows_.transactions().forget(readable_seq(), trimmed().last);
     if (!is_uncertain() || flushed() < readable_seen_) return;
     MORTAR_SOMETIMES(true, "partition: a leader brought lost records back");
     quarantine_ = Quarantine::NONE;

@@ -141,7 +141,7 @@ class Partition final : public ReplicatedLog {
     // Consumers see nothing above it.
     Sequence readable_seq() const { return std::min(commit_seq(), flushed()); }
     // read_committed and native consumers see nothing above it: every transaction up to it has a readable marker. It is at most
-    // readable_seq, and is below the log's start if that has passed an open transaction.
+    // readable_seq, and is below the log's start if that has passed an open transaction. A quarantined partition may know none.
     Sequence stable_seq() const;
     const TransactionIndex& transactions() const { return windows_.transactions(); }
     // Whether a record up to stable_seq is a batch or the marker of an aborted transaction. Aborts are forgotten with their

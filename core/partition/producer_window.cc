@@ -6,6 +6,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/varint.h"
+#include "core/batch/marker.h"
 
 namespace mortar {
 namespace {
@@ -83,6 +84,12 @@ WindowUpdate::WindowUpdate(const Record& record, Sequence sequence)
         // A gap may be longer, but has no producer.
         count = static_cast<std::uint32_t>(std::min(record.span, BATCH_SPAN_MAX));
         if (record.kind == RecordKind::KAFKA_BATCH) kind = Kind::END_OF_BATCH;
+        if (!is_transactional(record)) return;
+        kind = Kind::TRANSACTIONAL_BATCH;
+        if (const std::optional<Marker> marker = marker_of(record)) {
+            kind = marker->is_commit ? Kind::COMMIT_MARKER : Kind::ABORT_MARKER;
+            marker_generation = marker->generation;
+        }
     } else if (const std::optional<BatchMark> mark = batch_mark_of(record)) {
         count = mark->index + 1;
         kind = mark->is_last ? Kind::END_OF_BATCH : Kind::PART_OF_BATCH;
@@ -122,15 +129,28 @@ void ProducerWindows::on_record(ProducerId producer_id, ProducerSeq producer_seq
 }
 
 void ProducerWindows::apply(const WindowUpdate& update) {
+    using Kind = WindowUpdate::Kind;
     const std::uint32_t earlier_count = update.count - 1;
-    if (update.kind != WindowUpdate::Kind::NATIVE) {
-        const bool is_last = update.kind == WindowUpdate::Kind::END_OF_BATCH;
-        return batches_.on_record(update.producer_id, update.last_seq, update.last,
-                                  {.index = earlier_count, .is_last = is_last});
+    const Sequence first(update.last.value - earlier_count);
+    switch (update.kind) {
+        case Kind::NATIVE:
+            batches_.on_other_record();
+            return on_record(update.producer_id, ProducerSeq(update.last_seq.value - earlier_count),
+                             first, update.count);
+        case Kind::COMMIT_MARKER:
+        case Kind::ABORT_MARKER:
+            transactions_.on_marker(update.producer_id, first, update.kind == Kind::COMMIT_MARKER);
+            return batches_.on_marker(update.producer_id, update.marker_generation);
+        case Kind::TRANSACTIONAL_BATCH:
+            transactions_.on_batch(
+                {update.producer_id, generation_of(update.last_seq), first, update.last});
+            break;
+        case Kind::PART_OF_BATCH:
+        case Kind::END_OF_BATCH:
+            break;
     }
-    batches_.on_other_record();
-    on_record(update.producer_id, ProducerSeq(update.last_seq.value - earlier_count),
-              Sequence(update.last.value - earlier_count), update.count);
+    const BatchMark mark{.index = earlier_count, .is_last = update.kind != Kind::PART_OF_BATCH};
+    batches_.on_record(update.producer_id, update.last_seq, update.last, mark, transactions_);
 }
 
 void ProducerWindows::remember(Producer& producer, ProducerSeq producer_seq, SequenceRun run) {
@@ -149,17 +169,21 @@ ProducerWindows ProducerWindows::clone() const {
     for (const Producer& producer : producers_)
         copy.add(producer);
     copy.batches_ = batches_.clone();
+    copy.transactions_ = transactions_;
     return copy;
 }
 
 ByteVector ProducerWindows::encode(Sequence through, WindowEncoding encoding,
                                    ByteVector buffer) const {
-    return encode_selection({through, ALL_SEQUENCES}, encoding, std::move(buffer));
+    return encode_selection({through, ALL_SEQUENCES, PRODUCER_WINDOW_COUNT, &transactions_},
+                            encoding, std::move(buffer));
 }
 
 ByteVector ProducerWindows::encode_through(Sequence last, WindowEncoding encoding,
                                            ByteVector buffer) const {
-    return encode_selection({last, last}, encoding, std::move(buffer));
+    const TransactionIndex at_start = transactions_.at_start(last);
+    return encode_selection({last, last, PRODUCER_WINDOW_COUNT, &at_start}, encoding,
+                            std::move(buffer));
 }
 
 ByteVector ProducerWindows::encode_newest_runs(Sequence last, std::size_t runs_max) const {
@@ -191,10 +215,23 @@ ByteVector ProducerWindows::encode_selection(const Selection& selection, WindowE
                               last_seq);
         }
     }
-    batches_.encode(writer, selection.through, encoding);
+    encode_kafka_producers(writer, selection, encoding);
     store_be(file.data() + HEAD_BYTES - sizeof(producer_count), producer_count);
     store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t), windows_checksum(file));
     return file;
+}
+
+// Empty sections at the end are left out, so that a log which needs none has the file of an older storage format.
+void ProducerWindows::encode_kafka_producers(ByteWriter& writer, const Selection& selection,
+                                             WindowEncoding encoding) const {
+    const ByteVector generations = batches_.encode_generations(selection.through);
+    const bool has_transactions = selection.transactions != nullptr &&
+                                  !(selection.transactions->is_empty() && generations.empty());
+    if (has_transactions || batches_.encoded_bytes(selection.through, encoding) > 0)
+        batches_.encode(writer, selection.through, encoding);
+    if (!has_transactions) return;
+    selection.transactions->encode(writer);
+    writer.bytes(generations);
 }
 
 std::size_t ProducerWindows::bytes_through(Sequence last, WindowEncoding encoding) const {
@@ -254,6 +291,10 @@ Result<ProducerWindows::Decoded> ProducerWindows::decode(ByteSpan file, std::str
     if (reader.remaining() >= BatchWindows::HEAD_BYTES &&
         !decoded.windows.batches_.decode(reader, encoding))
         return damaged(path, "bad batch producer");
+    if (reader.remaining() >= TransactionIndex::HEAD_BYTES &&
+        !(decoded.windows.transactions_.decode(reader, decoded.through) &&
+          decoded.windows.batches_.decode_generations(reader)))
+        return damaged(path, "bad transaction");
     if (!reader.finished()) return damaged(path, "wrong length");
     return decoded;
 }

@@ -48,9 +48,16 @@ struct WindowVerdict {
     ProducerSeq expected;  // with GAP: last + 1
 };
 
-// All that the windows need of a record. None of it comes from the value.
+// All that the windows need of a record.
 struct WindowUpdate {
-    enum class Kind : std::uint8_t { NATIVE, PART_OF_BATCH, END_OF_BATCH };
+    enum class Kind : std::uint8_t {
+        NATIVE,
+        PART_OF_BATCH,
+        END_OF_BATCH,
+        TRANSACTIONAL_BATCH,
+        COMMIT_MARKER,
+        ABORT_MARKER
+    };
 
     // sequence: the record's first.
     WindowUpdate(const Record& record, Sequence sequence);
@@ -60,6 +67,7 @@ struct WindowUpdate {
     Sequence last;
     std::uint32_t count = 1;  // the messages of the record, or of its Kafka batch so far
     Kind kind = Kind::NATIVE;
+    std::uint16_t marker_generation = 0;
 };
 
 class ProducerWindows {
@@ -83,12 +91,13 @@ class ProducerWindows {
     // As in docs/file-formats.md, "Producer windows". buffer: empty, and used for the result.
     ByteVector encode(Sequence through, WindowEncoding encoding = WindowEncoding::PLAIN,
                       ByteVector buffer = {}) const;
-    // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows.
+    // The same without the records after a sequence. Decoded and fed those records again, they become equal to these windows,
+    // except as TransactionIndex::at_start says.
     ByteVector encode_through(Sequence last, WindowEncoding encoding = WindowEncoding::PLAIN,
                               ByteVector buffer = {}) const;
-    // Like a PLAIN encode_through, but each producer keeps only its newest runs.
+    // Like a PLAIN encode_through, but each producer keeps only its newest runs, and no transaction is open.
     ByteVector encode_newest_runs(Sequence last, std::size_t runs_max) const;
-    // Estimates the size of encode_through. For PLAIN it is never too low.
+    // Estimates the size of encode_through without transactions. For PLAIN it is never too low.
     std::size_t bytes_through(Sequence last, WindowEncoding encoding = WindowEncoding::PLAIN) const;
     // For people who look at the file: every run, producers in the order of their last appends.
     struct RunView {
@@ -112,12 +121,15 @@ class ProducerWindows {
         Sequence through;  // in the header
         Sequence last;     // later records are left out
         std::size_t runs_max = PRODUCER_WINDOW_COUNT;
+        const TransactionIndex* transactions = nullptr;
     };
     static void remember(Producer& producer, ProducerSeq producer_seq, SequenceRun run);
     // False if it is there already.
     bool add(Producer producer);
     ByteVector encode_selection(const Selection& selection, WindowEncoding encoding,
                                 ByteVector file) const;
+    void encode_kafka_producers(ByteWriter& writer, const Selection& selection,
+                                WindowEncoding encoding) const;
 
     std::list<Producer> producers_;  // front: appended longest ago
     std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;

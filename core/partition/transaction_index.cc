@@ -5,7 +5,6 @@
 namespace mortar {
 namespace {
 
-constexpr std::size_t INDEX_HEAD_BYTES = 8 + 4;
 constexpr std::size_t OPEN_TRANSACTION_BYTES = 8 + 2 + 8 + 8;
 // More markers than this are unreadable only while a log is replayed.
 constexpr std::size_t ENDED_COUNT_MAX = 4 * OPEN_TRANSACTION_COUNT_MAX;
@@ -35,7 +34,6 @@ void TransactionIndex::on_marker(ProducerId producer_id, Sequence sequence, bool
 }
 
 void TransactionIndex::forget(Sequence readable, Sequence trimmed) {
-    if (is_empty()) return;
     ended_.erase(ended_.cbegin(), first_ended_after(readable));
     if (ended_.capacity() > IDLE_ENDED_COUNT_MAX + 4 * ended_.size()) ended_.shrink_to_fit();
     aborted_.forget_through(trimmed);
@@ -80,7 +78,8 @@ void TransactionIndex::encode(ByteWriter& writer) const {
 }
 
 std::size_t TransactionIndex::encoded_bytes() const {
-    return INDEX_HEAD_BYTES + open_.size() * OPEN_TRANSACTION_BYTES + aborted_.encoded_bytes();
+    if (is_empty()) return 0;
+    return HEAD_BYTES + open_.size() * OPEN_TRANSACTION_BYTES + aborted_.encoded_bytes();
 }
 
 bool TransactionIndex::decode(ByteReader& reader, Sequence through) {

@@ -21,6 +21,8 @@ struct OpenTransaction {
 
 class TransactionIndex {
   public:
+    static constexpr std::size_t HEAD_BYTES = 8 + 4;
+
     // Opens a transaction with this batch, or extends the open one.
     void on_batch(const OpenTransaction& batch);
     void on_marker(ProducerId producer_id, Sequence sequence, bool is_commit);
@@ -44,6 +46,7 @@ class TransactionIndex {
 
     // Only committed state may be saved: after decoding, all its markers count as readable.
     void encode(ByteWriter& writer) const;
+    // 0 if it is empty, and need not be saved.
     std::size_t encoded_bytes() const;
     // Into an empty index. False if the bytes are invalid, or name a record after `through`.
     bool decode(ByteReader& reader, Sequence through);

@@ -6,9 +6,12 @@
 namespace mortar {
 namespace {
 
+// Room for about a hundred million aborts. With more, the file is rebuilt from the log.
+constexpr std::uint64_t SAVED_TRANSACTIONS_BYTES_MAX = 1U << 30;
 // The most that encode can give; more than that is damage.
 constexpr std::uint64_t FILE_BYTES_MAX =
-    32 + PRODUCER_COUNT_MAX * (20 + PRODUCER_WINDOW_COUNT * 20) + BatchWindows::ENCODED_BYTES_MAX;
+    32 + PRODUCER_COUNT_MAX * (20 + PRODUCER_WINDOW_COUNT * 20) + BatchWindows::ENCODED_BYTES_MAX +
+    SAVED_TRANSACTIONS_BYTES_MAX;
 // Without the file the whole log is read, but a leader leaves fewer records than this uncommitted.
 constexpr std::ptrdiff_t RECENT_SPAN_COUNT = 1 << 20;
 

@@ -39,6 +39,16 @@ Result<void> check_fields(const PublishRequest& pub) {
     return {};
 }
 
+Result<void> check_appendable(const Partition& partition) {
+    if (partition.is_closed()) {
+        return make_error(ErrorCode::QUORUM_LOST,
+                          "the partition's log failed and is being opened again: retry");
+    }
+    if (partition.incomplete_batch())
+        return make_error(ErrorCode::QUORUM_LOST, "the partition is being recovered: retry");
+    return {};
+}
+
 }  // namespace
 
 bool is_space_low(const DiskSpace& space) {
@@ -71,6 +81,15 @@ Result<Partition*> Admission::route(const BatchRequest& batch) {
     return find(pub, batch.key.partition);
 }
 
+Result<Partition*> Admission::route_own(PartitionKey key) {
+    PublishRequest pub;
+    pub.topic_id = key.topic_id;
+    pub.is_internal = true;
+    Partition* partition = MORTAR_TRY(find(pub, key.partition));
+    MORTAR_TRY(check_appendable(*partition));
+    return partition;
+}
+
 Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex index) {
     // The ledger's logs stand among the partitions, and are nobody's topic.
     if (pub.topic_id == LEDGER_TOPIC) return make_error(ErrorCode::UNKNOWN_TOPIC);
@@ -91,7 +110,7 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
         return make_error(ErrorCode::INVALID_TOPIC,
                           "a .dlq topic takes dead letters only: publish to its source topic");
     }
-    if (pub.topic_id == metadata_.catalog().kafka_offsets_topic() && !pub.is_internal)
+    if (!pub.is_internal && rules_of(pub.topic_id).is_internal)
         return make_error(ErrorCode::INVALID_TOPIC, "only the broker writes to an internal topic");
     if (partition->is_offline()) return offline_error(partition->key());
     if (has_peers_ && partition->faulty_from())
@@ -99,6 +118,24 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
                           "the partition is damaged here and is being repaired: retry");
     if (partition->is_quarantined()) return make_error(ErrorCode::DIVERGENT_COMMITTED);
     return partition;
+}
+
+const Admission::TopicRules& Admission::rules_of(TopicId topic_id) const {
+    const Catalog& catalog = metadata_.catalog();
+    if (rules_.topic_id == topic_id && rules_.as_of == catalog.last_mutation()) return rules_;
+    rules_ = {topic_id, catalog.last_mutation()};
+    if (const Topic* topic = catalog.find_topic(topic_id)) {
+        rules_.is_internal = topic->is_internal();
+        rules_.cleanup = topic->cleanup;
+    }
+    return rules_;
+}
+
+Result<void> Admission::check_key(const PublishRequest& pub) const {
+    if (!pub.key.empty() || !rules_of(pub.topic_id).cleanup.compacts) return {};
+    const std::optional<KafkaFields> fields = KafkaFields::decode(pub.kafka_fields);
+    if (fields && fields->has_empty_key) return {};
+    return make_error(pub.missing_key_code, "the topic is compacted, so each message needs a key");
 }
 
 Result<ByteVector> Admission::extensions_for(const wire::Properties& properties) const {
@@ -140,12 +177,7 @@ void Admission::mark_clock_step(const Partition& partition, Record& record,
 }
 
 Result<void> Admission::check_room(const Partition& partition, std::size_t record_bytes) const {
-    if (partition.is_closed()) {
-        return make_error(ErrorCode::QUORUM_LOST,
-                          "the partition's log failed and is being opened again: retry");
-    }
-    if (partition.incomplete_batch())
-        return make_error(ErrorCode::QUORUM_LOST, "the partition is being recovered: retry");
+    MORTAR_TRY(check_appendable(partition));
     // Kafka groups must go on consuming, and compaction keeps their topic small.
     if (disk_full_ && partition.key().topic_id != metadata_.catalog().kafka_offsets_topic())
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,

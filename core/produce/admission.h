@@ -33,6 +33,10 @@ class Admission {
     Result<Partition*> route(const PublishRequest& pub);
     // UPGRADE_REQUIRED before storage format 3.
     Result<Partition*> route(const BatchRequest& batch);
+    // For a marker or a chunk. It also checks that the log takes records, but not that there is room.
+    Result<Partition*> route_own(PartitionKey key);
+    // A compacted topic takes no new message without a key.
+    Result<void> check_key(const PublishRequest& pub) const;
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
     Result<void> add_kafka_fields(const Partition& partition, LeaderEpoch leader_epoch,
@@ -51,12 +55,21 @@ class Admission {
 
   private:
     Result<Partition*> find(const PublishRequest& pub, PartitionIndex index);
+    // What the catalog said of the latest topic. A look-up for each message would be too slow among thousands of topics.
+    struct TopicRules {
+        TopicId topic_id = {};
+        MutationId as_of = {};
+        bool is_internal = false;
+        CleanupPolicy cleanup = {};
+    };
+    const TopicRules& rules_of(TopicId topic_id) const;
 
     Env& env_;
     const MetadataLog& metadata_;
     PartitionTable& partitions_;
     bool has_peers_;
     bool disk_full_ = false;
+    mutable TopicRules rules_;
 };
 
 }  // namespace mortar

@@ -73,6 +73,7 @@ void Publisher::publish(const PublishRequest& request, PublishCompletion&& compl
 
 Result<ByteVector> Publisher::admit(const Partition& partition,
                                     const PublishRequest& request) const {
+    MORTAR_TRY(admission_.check_key(request));
     ByteVector extensions = request.properties
                                 ? MORTAR_TRY(admission_.extensions_for(*request.properties))
                                 : ByteVector();

@@ -58,6 +58,7 @@ class Publisher : public PartitionObserver {
     // A refusal, or the duplicate of a committed message, completes within the call.
     void publish(const PublishRequest& request, PublishCompletion&& completion);
     // The same for a batch. SEQ_GAP: it is out of order. SEQ_EXPIRED: the producer has a later generation.
+    // PRODUCER_SEQ_INVALID: it is not transactional, but its producer has a transaction open.
     // TIMED_OUT and LEASE_EXPIRED leave the outcome unknown.
     void publish(const BatchRequest& batch, PublishCompletion&& completion);
     // Ends the producer's open transaction in the partition. If it has none, nothing is appended, and the receipt is that of a
@@ -103,6 +104,11 @@ class Publisher : public PartitionObserver {
                                          const EncodedBatch& batch);
     static Result<Appended> append_each(Partition& partition, Record record,
                                         std::span<const BatchMessage> messages);
+    Result<Partition*> route_own(PartitionKey key);
+    Result<Appended> append(Partition& partition, const Marker& marker);
+    Result<Appended> append_chunk(Partition& partition, const Record& chunk);
+    void complete_own(const Partition& partition, const Result<Appended>& appended,
+                      PublishCompletion&& completion);
     void publish_duplicate(const Partition& partition, Sequence sequence, MonoTime deadline,
                            PublishCompletion&& completion);
     void wait_for_commit(const Partition& partition, CommitWaiters::Waiter&& waiter) {

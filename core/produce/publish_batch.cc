@@ -15,10 +15,29 @@ Result<void> check_order(const BatchVerdict& verdict) {
     return make_error(ErrorCode::SEQ_GAP, "the batch does not follow the producer's last one");
 }
 
+Result<void> check_transaction(const TransactionIndex& transactions, const BatchOrigin& origin) {
+    const OpenTransaction* open = transactions.find_open(origin.producer_id);
+    if (open == nullptr) {
+        if (!origin.is_transactional || transactions.open().size() < OPEN_TRANSACTION_COUNT_MAX)
+            return {};
+        return make_error(ErrorCode::BACKPRESSURE, "a partition has at most " +
+                                                       std::to_string(OPEN_TRANSACTION_COUNT_MAX) +
+                                                       " open transactions");
+    }
+    if (!origin.is_transactional)
+        return make_error(ErrorCode::PRODUCER_SEQ_INVALID, "the producer has a transaction open");
+    // Or one marker would end both.
+    if (open->generation != origin.generation)
+        return make_error(ErrorCode::BACKPRESSURE,
+                          "the producer's last transaction has no marker yet");
+    return {};
+}
+
 }  // namespace
 
 void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completion) {
     MORTAR_ASSERT(batch.count() > 0);
+    MORTAR_ASSERT(batch.whole || !batch.origin.is_transactional);
     const Result<Partition*> routed = admission_.route(batch);
     if (!routed.ok()) return completion.complete(routed.error());
     Partition& partition = **routed;
@@ -38,6 +57,7 @@ Result<Publisher::Appended> Publisher::append(Partition& partition, const BatchR
                                               const BatchVerdict& verdict) {
     MORTAR_TRY(admission_.check_room(partition, batch.stored_bytes()));
     MORTAR_TRY(check_order(verdict));
+    MORTAR_TRY(check_transaction(partition.transactions(), batch.origin));
     if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
 
     Record record;

@@ -22,6 +22,7 @@ struct PublishRequest {
     ByteSpan key;
     ByteSpan value;
     std::optional<wire::Properties> properties = {};
+    ErrorCode missing_key_code = ErrorCode::INVALID_HEADERS;  // how a compacted topic refuses it
     bool is_internal = false;    // the broker itself writes it, to an internal topic
     ByteSpan kafka_fields = {};  // encoded, if it is the copy of a Kafka record
 

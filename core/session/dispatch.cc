@@ -297,7 +297,7 @@ void Dispatch::start_pub(Publisher& publisher, const wire::Pub& pub, Reply reply
     const Result<void> may = access_->check_publish(pub.topic_id);
     if (!may.ok()) return reply.error(may.error());
     if ((pub.flags & wire::PUB_FLAG_REPLAY) != 0) access_->audit_replay(pub.topic_id);
-    handle_pub(publisher, pub, std::move(reply));
+    handle_pub(publisher, pub, std::move(reply), version_);
 }
 
 void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {

@@ -12,9 +12,14 @@ wire::PubResult to_pub_result(const PublishReceipt& receipt) {
             receipt.is_duplicate ? wire::RESULT_FLAG_DEDUPLICATED : std::uint8_t{0}};
 }
 
+// Released clients retry a code that they do not know, so a missing key has none of its own.
+ErrorCode missing_key_code(std::uint8_t version) {
+    return version == wire::WIRE_VERSION ? ErrorCode::INVALID_TOPIC : ErrorCode::INVALID_HEADERS;
+}
+
 }  // namespace
 
-void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply) {
+void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply, std::uint8_t version) {
     const PublishRequest request{.topic_id = pub.topic_id,
                                  .partition = pub.partition,
                                  .producer_id = pub.producer_id,
@@ -23,6 +28,7 @@ void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply) {
                                  .key = pub.key,
                                  .value = pub.value,
                                  .properties = pub.properties,
+                                 .missing_key_code = missing_key_code(version),
                                  .kafka_fields = pub.kafka_fields};
     auto respond = [owned = std::move(reply)](const Result<PublishReceipt>& outcome) mutable {
         if (!outcome.ok()) return owned.error(outcome.error());

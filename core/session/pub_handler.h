@@ -6,6 +6,7 @@
 
 namespace mortar {
 
-void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply);
+void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply,
+                std::uint8_t version = wire::WIRE_VERSION_MAX);
 
 }  // namespace mortar

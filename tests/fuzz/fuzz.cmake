@@ -10,7 +10,8 @@ add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core
   core/replica/stamp_file.cc core/batch/compression.cc core/kafka/group_table.cc core/kafka/membership.cc core/batch/kafka_batch.cc
   core/batch/decompression.cc core/batch/snappy_block.cc core/batch/kafka_cursor.cc core/batch/kafka_rewrite.cc
   core/batch/kafka_validation.cc core/kafka/unpacked_batch.cc core/kafka/apis.cc core/kafka/fields.cc core/kafka/message_codec.cc
-  core/kafka/requests.cc core/kafka/scram.cc core/batch/kafka_message.cc core/produce/publish_request.cc)
+  core/kafka/requests.cc core/kafka/scram.cc core/batch/kafka_message.cc core/produce/publish_request.cc
+  core/batch/marker.cc core/partition/abort_list.cc core/partition/transaction_index.cc)
 target_compile_options(mortar_fuzzed PUBLIC ${FUZZ_OPTIONS})
 target_link_libraries(mortar_fuzzed PUBLIC mortar_flags fmt::fmt PRIVATE Boost::context PkgConfig::ISAL PkgConfig::SODIUM PkgConfig::CODECS)
 foreach(directory base env fiber log meta peer wire)

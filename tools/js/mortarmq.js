@@ -2268,9 +2268,9 @@ async function loadPlatform() {
 const PARTITION_WINDOW = 1024;
 const OFFLINE_AVOIDED_MS = 60000;
 
-// Whether the broker refuses this message for its headers or its dead-letter envelope, and would take another one.
+// Whether the broker refuses this message for its key, its headers or its dead-letter envelope, and would take another one.
 const isOwnRefusal = ({ kind }, { name }) =>
-  kind !== "plain" && ["UPGRADE_REQUIRED", "INVALID_HEADERS", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name);
+  name === "INVALID_HEADERS" || (kind !== "plain" && ["UPGRADE_REQUIRED", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name));
 
 class PartitionQueue {
   #owner;

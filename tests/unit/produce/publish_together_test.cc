@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include "core/batch/kafka_batch.h"
 #include "core/produce/publish.h"
 #include "core/wire/envelope.h"
 #include "tests/unit/produce/fakes.h"
@@ -43,7 +44,8 @@ struct World : testing::FakeWorld {
         };
         return made;
     }
-    void publish(const PublishRequest& request) {
+    template <class Request>
+    void publish(const Request& request) {
         const auto note = [this, index = outcomes.size()](const Result<PublishReceipt>& outcome) {
             outcomes[index] = outcome.ok() ? std::to_string(outcome->sequence.value)
                                            : std::string(error_name(outcome.error().code));
@@ -220,6 +222,51 @@ TEST(PublishTogether, gives_random_requests_the_outcomes_and_messages_of_format_
         EXPECT_EQ(plain.records(partition).size(), plain.messages(partition).size());
         EXPECT_LT(batched.records(partition).size(), plain.records(partition).size() * 2 / 3);
     }
+}
+
+TEST(PublishTogether, a_compacted_topic_refuses_only_new_messages_without_a_key) {
+    World world;
+    world.publish(pub(5, 1));
+    world.metadata.state.apply(
+        {MutationId(3), LeaderEpoch(1), 0,
+         TopicConfigured{ORDERS, {}, {{SETTING_CLEANUP_POLICY, "compact"}}}});
+    PublishRequest keyed = pub(5, 2);
+    keyed.key = as_byte_span("key");
+    world.publish_all({pub(5, 1), keyed, pub(5, 3)});
+    world.commit();
+    EXPECT_EQ(world.outcomes, (Texts{"1", "1 again", "2", "INVALID_HEADERS"}));
+}
+
+TEST(PublishMarker, ends_a_transaction_once_even_on_a_full_disk) {
+    constexpr PartitionKey KEY{ORDERS, PartitionIndex(0)};
+    World world;
+    ByteVector value(kafka::STORED_HEAD_BYTES);
+    kafka::seal_batch(value, {.other_attributes = kafka::BatchHead::TRANSACTIONAL, .count = 1});
+    const auto produce = [&](std::uint16_t generation, std::uint32_t number,
+                             bool is_transactional) {
+        world.publish(BatchRequest{KEY,
+                                   {ProducerId(5), generation, number, false, is_transactional},
+                                   {},
+                                   EncodedBatch{value, 1}});
+    };
+    produce(0, 0, true);
+    produce(0, 1, false);
+    produce(1, 0, true);
+    world.commit();
+    world.disk.free_space.free_bytes = 0;
+    Group sampling(world.scheduler);
+    world.publisher.start(sampling);
+    world.pass(SPACE_SAMPLE_INTERVAL);
+    produce(0, 1, true);
+    for (int i = 0; i < 2; ++i)
+        world.publish(MarkerRequest{KEY, {ProducerId(5), 1, true}});
+    EXPECT_EQ(world.outcomes.back(), "pending");
+    EXPECT_EQ(world.table.find(KEY)->stable_seq(), Sequence(0));
+    world.commit();
+    EXPECT_EQ(world.table.find(KEY)->stable_seq(), Sequence(2));
+    EXPECT_EQ(world.outcomes, (Texts{"1", "PRODUCER_SEQ_INVALID", "BACKPRESSURE",
+                                     "STORAGE_HIGH_WATERMARK", "2", "2 again"}));
+    world.scheduler.kill_all();
 }
 
 }  // namespace

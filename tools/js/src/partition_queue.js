@@ -20,10 +20,10 @@ const OFFLINE_AVOIDED_MS = 60000;
  * @property {(publication: Publication) => void} release the queue no longer holds its bytes
  */
 
-// Whether the broker refuses this message for its headers or its dead-letter envelope, and would take another one.
+// Whether the broker refuses this message for its key, its headers or its dead-letter envelope, and would take another one.
 /** @type {(publication: Publication, error: MortarError) => boolean} */
 const isOwnRefusal = ({ kind }, { name }) =>
-  kind !== "plain" && ["UPGRADE_REQUIRED", "INVALID_HEADERS", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name);
+  name === "INVALID_HEADERS" || (kind !== "plain" && ["UPGRADE_REQUIRED", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name));
 
 export class PartitionQueue {
   #owner;

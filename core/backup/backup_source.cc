@@ -257,6 +257,7 @@ Result<ByteVector> BackupSource::read_expanded(Fiber& fiber, const wire::BackupR
         if (!read.ok()) return unreadable(request, read.error());
         if (read->is_gap()) return refuse("the gap");
         for (const Record& message : read->records) {
+            if (message.sequence != next) return refuse("the gap");
             if (message.extensions.size() > RECORD_EXTENSIONS_BYTES_MAX)
                 return refuse("the large headers");
             if (!piece.empty() && piece.size() + record_bytes(message) > BACKUP_PIECE_BYTES)

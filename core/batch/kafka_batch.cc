@@ -160,6 +160,7 @@ void encode_headers(ByteVector& into, std::span<const Header> headers) {
 bool BatchWriter::add(const Message& message, std::size_t size_max) {
     if (!fits_batch(message)) finish();
     if (count_ == 0) {
+        first_offset_ = next_offset_;
         first_timestamp_ = message.timestamp_unix_ms;
         highest_timestamp_ = -1;
         has_append_time_ = message.has_append_time;
@@ -168,7 +169,7 @@ bool BatchWriter::add(const Message& message, std::size_t size_max) {
     const std::uint64_t time_delta =
         to_zigzag(static_cast<std::int64_t>(static_cast<std::uint64_t>(message.timestamp_unix_ms) -
                                             static_cast<std::uint64_t>(first_timestamp_)));
-    const std::uint64_t offset_delta = to_zigzag(count_);
+    const std::uint64_t offset_delta = to_zigzag(next_offset_ - first_offset_);
     const std::size_t body_bytes = 1 + varint_bytes(time_delta) + varint_bytes(offset_delta) +
                                    sized_bytes(message.key) + sized_bytes(message.value) +
                                    std::max<std::size_t>(message.headers.size(), 1);
@@ -183,12 +184,15 @@ bool BatchWriter::add(const Message& message, std::size_t size_max) {
     at = store_sized(store_sized(at, message.key), message.value);
     std::copy(message.headers.begin(), message.headers.end(), at);
     highest_timestamp_ = std::max(highest_timestamp_, message.timestamp_unix_ms);
+    last_offset_delta_ = static_cast<std::uint32_t>(next_offset_ - first_offset_);
+    ++next_offset_;
     ++count_;
     return true;
 }
 
 bool BatchWriter::fits_batch(const Message& message) const {
-    return message.leader_epoch == leader_epoch_ && message.has_append_time == has_append_time_ &&
+    return next_offset_ - first_offset_ < INT32_MAX && message.leader_epoch == leader_epoch_ &&
+           message.has_append_time == has_append_time_ &&
            (!has_append_time_ || message.timestamp_unix_ms == first_timestamp_);
 }
 
@@ -197,12 +201,11 @@ void BatchWriter::finish() {
     const MutableByteSpan stored = MutableByteSpan(into_).subspan(start_ + BATCH_PREFIX_BYTES);
     store_batch_prefix(&into_[start_], first_offset_, leader_epoch_, stored.size());
     seal_batch(stored, {.has_append_time = has_append_time_,
-                        .last_offset_delta = count_ - 1,
+                        .last_offset_delta = last_offset_delta_,
                         .first_timestamp = first_timestamp_,
                         .max_timestamp = highest_timestamp_,
                         .count = count_});
     start_ = into_.size();
-    first_offset_ += count_;
     finished_count_ += count_;
     count_ = 0;
 }

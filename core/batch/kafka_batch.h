@@ -85,15 +85,17 @@ class HeaderCursor {
 std::vector<Header> decode_headers(ByteSpan encoded);
 void encode_headers(ByteVector& into, std::span<const Header> headers);
 
-// Appends messages with consecutive offsets as one uncompressed batch, or nothing if none is added. A batch has a single append
+// Appends messages with ascending offsets as one uncompressed batch, or nothing if none is added. A batch has a single append
 // time and leader epoch, so a message with another one starts a further batch.
 class BatchWriter {
   public:
     BatchWriter(ByteVector& into, std::int64_t first_offset)
-        : into_(into), start_(into.size()), first_offset_(first_offset) {}
+        : into_(into), start_(into.size()), next_offset_(first_offset) {}
 
     // False, and no change, if the buffer would grow beyond size_max.
     bool add(const Message& message, std::size_t size_max);
+    // The next message gets this offset instead of the following one.
+    void skip_to(std::int64_t offset) { next_offset_ = offset; }
     void finish();
     std::uint32_t count() const { return finished_count_ + count_; }
 
@@ -106,7 +108,9 @@ class BatchWriter {
     bool has_append_time_ = false;
     std::int32_t leader_epoch_ = -1;
     std::size_t start_;
-    std::int64_t first_offset_;
+    std::int64_t next_offset_;
+    std::int64_t first_offset_ = 0;
+    std::uint32_t last_offset_delta_ = 0;
     std::uint32_t count_ = 0;
     std::int64_t first_timestamp_ = 0;
     std::int64_t highest_timestamp_ = -1;

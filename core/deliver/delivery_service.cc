@@ -18,7 +18,7 @@ DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable
       mover_(env, fibers_, store_,
              DeadLetterWriter(env, partitions, messages, admission, std::move(term)),
              options_.delivery_max_attempts),
-      dispatcher_(env, timers_, fibers_, metadata, partitions, messages, store_, options_),
+      dispatcher_(env, timers_, fibers_, partitions, messages, store_, options_),
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
           options_.has_peers, options_.delivery_lease, options_.group_members_max),

@@ -56,8 +56,8 @@ void Dispatcher::Subscriber::on_queued(DeliveryId delivery_id) {
     queued.push_back({outbox().is_finished() ? UINT64_MAX : outbox().end_place(), delivery_id});
 }
 
-Dispatcher::Dispatcher(Env& env, TimerQueue& timers, Group& fibers, const MetadataLog& metadata,
-                       PartitionTable& partitions, MessageReader& messages, const GroupStore& store,
+Dispatcher::Dispatcher(Env& env, TimerQueue& timers, Group& fibers, PartitionTable& partitions,
+                       MessageReader& messages, const GroupStore& store,
                        const DeliveryOptions& options)
     : env_(env),
       timers_(timers),
@@ -67,7 +67,7 @@ Dispatcher::Dispatcher(Env& env, TimerQueue& timers, Group& fibers, const Metada
       store_(store),
       options_(options),
       watcher_(fibers, partitions),
-      skipper_(env.scheduler, fibers, metadata, partitions, messages, store) {}
+      skipper_(env, timers, fibers, partitions, messages, store) {}
 
 const std::shared_ptr<Dispatcher::Subscriber>& Dispatcher::subscriber_of(
     const GroupMember& member) const {
@@ -146,7 +146,8 @@ bool Dispatcher::has_backlog(const Subscriber& consumer) const {
         const DeliveryBook& book = consumer.group->partition(partition).book();
         const Partition* stored = partitions_.find({consumer.group->topic_id(), partition});
         const bool has_new =
-            stored != nullptr && book.may_touch_more() && book.next_first() <= stored->commit_seq();
+            stored != nullptr && book.may_touch_more() &&
+            book.next_first() <= stored->transactions().stable_at(stored->commit_seq());
         if (has_new || book.has_ready()) return true;
     }
     return false;

@@ -35,14 +35,12 @@ inline constexpr std::uint64_t REDELIVERY_REACH =
     64;  // so far from the lowest ready message others are read with it
 // How many PULLs may serve other partitions while the one whose turn it is lacks credit.
 inline constexpr std::uint32_t OVERTAKING_PULLS_MAX = 8;
-inline constexpr Duration READ_RETRY_DELAY = seconds(1);
 inline constexpr unsigned DELIVERY_COUNTER_BITS = 40;
 
 class Dispatcher final : public GroupCoordinator::Listener {
   public:
-    Dispatcher(Env& env, TimerQueue& timers, Group& fibers, const MetadataLog& metadata,
-               PartitionTable& partitions, MessageReader& messages, const GroupStore& store,
-               const DeliveryOptions& options);
+    Dispatcher(Env& env, TimerQueue& timers, Group& fibers, PartitionTable& partitions,
+               MessageReader& messages, const GroupStore& store, const DeliveryOptions& options);
 
     // session is null before a connection's first SUB.
     void handle_pull(const SessionSubscriptions* session, const wire::Pull& pull, Reply reply);
@@ -102,6 +100,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         // A message that no frame can carry. Its partition waits there until it is removed or the group is moved.
         struct Oversized {
             Sequence sequence;
+            std::uint64_t pass = 0;  // of compaction; a later one may remove it
             std::string reason;
         };
         std::map<PartitionIndex, Oversized> oversized;
@@ -140,8 +139,10 @@ class Dispatcher final : public GroupCoordinator::Listener {
                                                  const wire::Pull& pull);
     Result<void> report_lost_partition(Subscriber& consumer);
     Result<void> report_oversized(Subscriber& consumer);
-    void note_oversized(PullRun& run, PartitionIndex partition, Sequence sequence,
-                        const Error& error);
+    void note_oversized(PullRun& run, PartitionIndex partition,
+                        const Subscriber::Oversized& message);
+    std::uint64_t pass_at(const Subscriber& consumer, PartitionIndex partition,
+                          Sequence sequence) const;
     void request_end(PullRun& run);
     void end_pulls_before(const SessionSubscriptions& session, const PullRun* run);
     // Looks whether this PULL can go on or end, in a fiber.
@@ -156,8 +157,8 @@ class Dispatcher final : public GroupCoordinator::Listener {
     Result<void> pace_backlog(Fiber& fiber, MemberId member_id, std::uint64_t bytes,
                               std::uint32_t count);
     bool may_send(const PullRun& run) const;
-    void send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
-                    RecordBatch batch);
+    void send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition, Sequence from,
+                    Messages batch);
     void send_message(PullRun& run, GroupPartition& source, PartitionIndex partition,
                       const Record& record, const std::shared_ptr<const void>& owner);
     // The answer, once this PULL is to end.

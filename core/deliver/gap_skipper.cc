@@ -2,11 +2,22 @@
 
 #include <utility>
 
+#include "core/fiber/deadline.h"
+
 namespace mortar {
 
 void GapSkipper::on_released(const GroupProgress& group, PartitionIndex partition) {
-    if (!metadata_.catalog().features().stored_batches || !unreached_end(group, partition)) return;
+    if (!unreached_end(group, partition)) return;
     queue_.insert({group.group_id(), partition});
+    start();
+}
+
+void GapSkipper::retry() {
+    queue_.merge(std::exchange(failed_, {}));
+    start();
+}
+
+void GapSkipper::start() {
     if (!std::exchange(is_running_, true))
         fibers_.spawn("deliver.skip", [this](Fiber& fiber) { run(fiber); });
 }
@@ -20,7 +31,12 @@ void GapSkipper::run(Fiber& fiber) {
         const Result<void> skipped = skip_gaps(fiber, *group, key.partition);
         group->unpin();
         if (skipped.is(ErrorCode::CANCELLED)) break;
-        scheduler_.yield(fiber);
+        // An oversized or malformed message is no gap, and stays as it is.
+        if (!skipped.ok() && !skipped.is(OVERSIZED_MESSAGE) && !skipped.is(ErrorCode::INTERNAL)) {
+            failed_.insert(key);
+            retry_.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
+        }
+        env_.scheduler.yield(fiber);
     }
     is_running_ = false;
 }
@@ -30,11 +46,11 @@ Result<void> GapSkipper::skip_gaps(Fiber& fiber, const GroupProgress& group,
     GroupPartition& progress = group.partition(partition);
     while (const std::optional<Sequence> end = unreached_end(group, partition)) {
         const Sequence from = progress.book().next_first();
-        const Messages found =
-            MORTAR_TRY(messages_.read(fiber, {group.topic_id(), partition}, from, *end, 1));
+        const Messages found = MORTAR_TRY(
+            messages_.read(fiber, {group.topic_id(), partition}, from, *end, 1, {.count_max = 1}));
+        progress.skip(from, found.gap_end());
         if (!found.is_gap()) break;
-        progress.skip(from, found.next);
-        scheduler_.yield(fiber);
+        env_.scheduler.yield(fiber);
     }
     return {};
 }
@@ -44,10 +60,11 @@ std::optional<Sequence> GapSkipper::unreached_end(const GroupProgress& group,
     const GroupPartition& progress = group.partition(partition);
     if (progress.has_ended() || progress.has_owner()) return std::nullopt;
     const Partition* log = partitions_.find({group.topic_id(), partition});
-    if (log == nullptr || log->is_quarantined() ||
-        progress.book().next_first() > log->readable_seq())
+    const Sequence from = progress.book().next_first();
+    if (log == nullptr || log->is_quarantined() || from > log->stable_seq() ||
+        !messages_.stored().may_have_gaps(log->key(), from))
         return std::nullopt;
-    return log->readable_seq();
+    return log->stable_seq();
 }
 
 }  // namespace mortar

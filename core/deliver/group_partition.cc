@@ -208,7 +208,7 @@ std::uint64_t GroupPartition::expire_through(Sequence through, const Features& f
 }
 
 void GroupPartition::skip(Sequence from, Sequence end) {
-    if (has_ended_) return;
+    if (from == end || from > book_.next_first() || has_ended_) return;
     MORTAR_SOMETIMES(from < book_.next_first(), "gaps: a delivered message has vanished");
     for (const auto& [first, count] : book_.skip(from, end))
         write_skip(first, count);

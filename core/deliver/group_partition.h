@@ -89,7 +89,7 @@ class GroupPartition final : public Ledger::Writer {
     void postpone_burial(Sequence sequence, MonoTime until);
     // See DeliveryBook::drop_through. Returns the mark of the last event; 0 if nothing expired.
     std::uint64_t expire_through(Sequence through, const Features& features);
-    // See DeliveryBook::skip and skip_dying.
+    // See DeliveryBook::skip and skip_dying. A gap that the group has not reached is ignored.
     void skip(Sequence from, Sequence end);
     void skip_dying(Sequence sequence);
     // Everything up to here is settled, and stays so under any later leader.

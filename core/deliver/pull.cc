@@ -32,22 +32,12 @@ Sequence last_ready(const DeliveryBook& book, Sequence first, std::uint64_t reac
         last = Sequence(last.value - 1);
     return last;
 }
-std::optional<Range> next_range(const DeliveryBook& book, Sequence commit_seq,
+std::optional<Range> next_range(const DeliveryBook& book, Sequence stable_seq,
                                 std::uint64_t count_max) {
     if (const std::optional<Sequence> ready = book.next_ready())
         return Range{*ready, last_ready(book, *ready, std::min(count_max, REDELIVERY_REACH))};
-    if (!book.may_touch_more() || book.next_first() > commit_seq) return std::nullopt;
-    const Sequence from = book.next_first();
-    return Range{from, std::min(commit_seq, from.plus(count_max - 1))};
-}
-
-// The range limits the number of messages, but a gap takes no credit and may go on through `end`.
-Result<Messages> read_range(Fiber& fiber, MessageReader& reader, PartitionKey key, Range range,
-                            Sequence end, std::uint64_t bytes_max) {
-    Messages found = MORTAR_TRY(reader.read(fiber, key, range.from, range.through, bytes_max));
-    if (found.is_gap() && found.next > range.through && found.next <= end)
-        return reader.read(fiber, key, range.from, end, bytes_max);
-    return found;
+    if (!book.may_touch_more() || book.next_first() > stable_seq) return std::nullopt;
+    return Range{book.next_first(), stable_seq};
 }
 
 }  // namespace
@@ -101,22 +91,31 @@ Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
 Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
     if (partitions_.quarantined(1).empty() || env_.clock.now() < consumer.may_report_loss_at)
         return {};
+    const auto is_lost = [this](const Partition* log) {
+        return log != nullptr && log->is_lost(options_.has_peers);
+    };
     for (const auto& [index, held] : consumer.member->ownership().partitions()) {
-        const Partition* partition = partitions_.find({consumer.group->topic_id(), index});
-        if (partition == nullptr || !partition->is_lost(options_.has_peers)) continue;
+        const PartitionKey key{consumer.group->topic_id(), index};
+        const Sequence unsettled =
+            consumer.group->partition(index).book().settled().ack_floor().next();
+        if (!is_lost(partitions_.find(key)) &&
+            !is_lost(messages_.stored().companion_at(key, unsettled)))
+            continue;
         consumer.may_report_loss_at = deadline_after(env_.clock, LOSS_REPORT_INTERVAL);
-        return make_error(ErrorCode::QUORUM_LOST, offline_error(partition->key()).detail);
+        return make_error(ErrorCode::QUORUM_LOST, offline_error(key).detail);
     }
     return {};
 }
 
 // Retryable for the same reason. After another error the libraries would join again and again.
 Result<void> Dispatcher::report_oversized(Subscriber& consumer) {
-    std::erase_if(consumer.oversized, [&consumer](const auto& each) {
-        return consumer.group->partition(each.first)
-            .book()
-            .settled()
-            .contains(each.second.sequence);
+    std::erase_if(consumer.oversized, [&](const auto& each) {
+        const auto& [partition, message] = each;
+        const bool may_be_gone =
+            consumer.group->partition(partition).book().settled().contains(message.sequence) ||
+            pass_at(consumer, partition, message.sequence) != message.pass;
+        if (may_be_gone) consumer.candidates.insert(partition);
+        return may_be_gone;
     });
     if (consumer.oversized.empty() || env_.clock.now() < consumer.may_report_oversized_at)
         return {};
@@ -124,13 +123,18 @@ Result<void> Dispatcher::report_oversized(Subscriber& consumer) {
     return make_error(ErrorCode::QUORUM_LOST, consumer.oversized.begin()->second.reason);
 }
 
-void Dispatcher::note_oversized(PullRun& run, PartitionIndex partition, Sequence sequence,
-                                const Error& error) {
+void Dispatcher::note_oversized(PullRun& run, PartitionIndex partition,
+                                const Subscriber::Oversized& message) {
     env_.log.error("message_undeliverable",
                    {{"group_id", std::to_string(run.consumer->group->group_id().value)},
-                    {"reason", error.detail}});
-    run.consumer->oversized[partition] = {sequence, error.detail};
+                    {"reason", message.reason}});
+    run.consumer->oversized[partition] = message;
     request_end(run);  // the next PULL reports it
+}
+
+std::uint64_t Dispatcher::pass_at(const Subscriber& consumer, PartitionIndex partition,
+                                  Sequence sequence) const {
+    return messages_.stored().pass_of({consumer.group->topic_id(), partition}, sequence);
 }
 
 void Dispatcher::request_end(PullRun& run) {
@@ -308,7 +312,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         if (run.max_msgs != 0)
             count_max = std::min<std::uint64_t>(count_max, run.max_msgs - run.sent_count);
         const std::optional<Range> range = is_served
-                                               ? next_range(source.book(), stored->readable_seq(),
+                                               ? next_range(source.book(), stored->stable_seq(),
                                                             std::max<std::uint64_t>(count_max, 1))
                                                : std::nullopt;
         if (!range || consumer.memory.is_waiting(partition) ||
@@ -332,14 +336,15 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         if (run.max_bytes != 0)
             read_bytes = std::min(
                 read_bytes, run.max_bytes - std::min<std::uint64_t>(run.sent_bytes, run.max_bytes));
-        const bool is_backlog =
-            range->through.plus(BacklogPace::BACKLOG_COUNT_MIN) < stored->readable_seq();
+        const bool is_backlog = std::min(range->through, range->from.plus(count_max - 1))
+                                    .plus(BacklogPace::BACKLOG_COUNT_MIN) < stored->stable_seq();
         const std::uint64_t life = source.life();
+        const std::uint64_t pass = pass_at(consumer, partition, range->from);
         DeliveryObserver* observer = options_.observer;
         if (observer != nullptr) observer->on_read_started(consumer.member->member_id());
         Result<Messages> batch =
-            read_range(fiber, messages_, stored->key(), *range, stored->readable_seq(),
-                       std::max<std::uint64_t>(read_bytes, 1));
+            messages_.read(fiber, stored->key(), range->from, range->through,
+                           std::max<std::uint64_t>(read_bytes, 1), {count_max});
         if (observer != nullptr)
             observer->on_read_ended(consumer.member->member_id(), partition,
                                     batch.ok() ? &*batch : nullptr);
@@ -349,7 +354,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             !consumer.member->ownership().is_served(partition))
             continue;
         if (batch.is(OVERSIZED_MESSAGE)) {
-            note_oversized(run, partition, range->from, batch.error());
+            note_oversized(run, partition, {range->from, pass, batch.error().detail});
             continue;
         }
         if (!batch.ok()) {
@@ -374,7 +379,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         if (!consumer.memory.cover(partition, *batch)) continue;
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;
-        send_batch(run, source, partition, std::move(batch).value());
+        send_batch(run, source, partition, range->from, std::move(batch).value());
         if (is_backlog) {
             MORTAR_TRY(pace_backlog(fiber, consumer.member->member_id(),
                                     run.sent_bytes - bytes_before, run.sent_count - count_before));
@@ -399,7 +404,7 @@ Result<void> Dispatcher::pace_backlog(Fiber& fiber, MemberId member_id, std::uin
 }
 
 void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition,
-                            RecordBatch batch) {
+                            Sequence from, Messages batch) {
     Subscriber& consumer = *run.consumer;
     const DeliveryBook& book = source.book();
     // What is sent would keep all that was read in memory: with others between them each gets a copy.
@@ -416,6 +421,8 @@ void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex
                                   std::move(batch.owners));
     for (Record& record : batch.records) {
         if (!may_send(run) || !consumer.outbox().has_room(DISPATCH_OUTBOX_BYTES_MAX)) return;
+        source.skip(from, record.sequence);
+        from = record.sequence.next();
         const bool is_untouched = record.sequence == book.next_first() && book.may_touch_more();
         // One between them, or settled while it was read.
         if (!is_untouched && book.standing(record.sequence) != DeliveryBook::Standing::READY)
@@ -432,6 +439,7 @@ void Dispatcher::send_batch(PullRun& run, GroupPartition& source, PartitionIndex
         if (fit != CreditWindow::Fit::YES) return;
         send_message(run, source, partition, record, owners);
     }
+    source.skip(from, batch.next);
 }
 
 void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionIndex partition,

@@ -4,6 +4,7 @@
 
 #include "core/batch/kafka_message.h"
 #include "core/batch/kafka_rewrite.h"
+#include "core/batch/marker.h"
 #include "core/batch/native_batch.h"
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/record_rules.h"
@@ -36,10 +37,14 @@ std::size_t estimate_encoded_bytes(std::span<const Record> records) {
     constexpr std::size_t MESSAGE_GROWTH_BYTES = 12;
     std::size_t bytes = BATCH_HEAD_BYTES;
     for (const Record& record : records) {
-        bytes += record_bytes(record);
+        if (record.kind != RecordKind::GAP) bytes += record_bytes(record);
         if (record.kind == RecordKind::NATIVE_BATCH) bytes += record.span * MESSAGE_GROWTH_BYTES;
     }
     return bytes;
+}
+
+std::size_t charge_for(const FramePart& part) {
+    return part.owned.capacity() + part.attached.size();
 }
 
 }  // namespace
@@ -53,17 +58,41 @@ Result<void> FetchEncoder::add_next(Term& term, FetchOutput& output, Sequence en
     }
     ReadAhead::Records held =
         MORTAR_TRY(call_.read_ahead.read(call_.fiber, term, output.key, output.next, bytes));
+    const Sequence from = output.next;
+    if (output.bytes == 0) {
+        restart(output, from);
+        output.pass = held->pass();
+    } else if (held->pass() != output.pass) {
+        output.is_full = true;
+        call_.read_ahead.put_back(output.key, std::move(held));
+        return {};
+    }
     Result<void> added = add_records(output, *held);
     flush(output);
+    if (added.ok()) added = list_aborted(term, output, from);
     if (!added.ok() || output.next > held->last()) return added;
     const Record unsent = held->from(output.next).front();
+    // Unpacked messages have no producer, so the client cannot drop the aborted ones.
+    const Visibility visibility = is_transactional(unsent) && !is_read_committed_
+                                      ? Visibility::UNCOMMITTED
+                                      : Visibility::COMMITTED;
     call_.read_ahead.put_back(output.key, std::move(held));
     const std::size_t bytes_before = bytes_;
     if (!output.is_full && output.next <= end)
-        MORTAR_TRY(add_unpacked(term, output, unsent.last(), unsent.leader_epoch));
+        MORTAR_TRY(add_unpacked(term, output, unsent, visibility));
     // A record's size is known only once it is read, and each partition's next one may be too large.
     if (output.is_full && bytes_ == bytes_before) dropped_bytes_ += record_bytes(unsent);
     return {};
+}
+
+void FetchEncoder::restart(FetchOutput& output, Sequence from) {
+    for (const FramePart& part : output.batches.parts) {
+        call_.memory.release(charge_for(part));
+        charged_bytes_ -= charge_for(part);
+    }
+    bytes_ -= output.bytes;
+    if (bytes_ == 0) item_count_ = 0;
+    output = {output.key, from, output.bytes_max};
 }
 
 std::size_t FetchEncoder::room_for(const FetchOutput& output) const {
@@ -130,22 +159,44 @@ Result<void> FetchEncoder::add_records(FetchOutput& output, HeldRecords& held) {
     return {};
 }
 
-Result<void> FetchEncoder::add_unpacked(Term& term, FetchOutput& output, Sequence through,
-                                        LeaderEpoch leader_epoch) {
-    for (; output.next <= through && !output.is_full;
+Result<void> FetchEncoder::list_aborted(const Term& term, FetchOutput& output,
+                                        Sequence from) const {
+    if (!is_read_committed_ || output.pass != NOT_COMPACTED || output.next == from) return {};
+    const Sequence through(output.next.value - 1);
+    const Partition& partition =
+        *MORTAR_TRY(term.view.range_at(output.key.topic_id, {output.key.partition, from}))
+             .partition;
+    if (!knows_outcome(partition, from) || !knows_outcome(partition, through))
+        return make_error(ErrorCode::QUORUM_LOST, "the partition has changed: retry");
+    for (const auto& aborted : partition.transactions().aborted().overlapping(from, through)) {
+        if (aborted.first <= output.listed_through) continue;
+        output.aborted.push_back(
+            {static_cast<std::int64_t>(aborted.producer_id.value), offset_of(aborted.first)});
+    }
+    output.listed_through = through;
+    return {};
+}
+
+Result<void> FetchEncoder::add_unpacked(Term& term, FetchOutput& output, const Record& batch,
+                                        Visibility visibility) {
+    for (; output.next <= batch.last() && !output.is_full;
          call_.node.env.scheduler.yield_if_due(call_.fiber)) {
         const Result<Messages> read = term.reader.read_messages(
-            call_.fiber, output.key.topic_id, {output.key.partition, output.next},
-            sequence_distance(output.next, through) + 1,
-            std::clamp<std::size_t>(room_for(output), 1, FETCH_STEP_BYTES));
+            call_.fiber, output.key.topic_id, {output.key.partition, output.next}, batch.last(),
+            std::clamp<std::size_t>(room_for(output), 1, FETCH_STEP_BYTES),
+            {.visibility = visibility});
         if (read.is(OVERSIZED_MESSAGE)) return add_oversized(term, output);
         if (!read.ok()) return read.error();
         if (!read->is_gap()) {
             pending_.reserve(std::min(estimate_encoded_bytes(read->records), room_for(output)));
             MORTAR_TRY(add_messages(output, read->records));
-        } else {
-            pass_gap(output, Sequence(read->next.value - 1), leader_epoch);
+        } else if (read->next > batch.last() && batch.producer_id != ProducerId(0)) {
+            // An aborted transaction may be longer than one fetch should read, so the client is moved past each batch.
+            add_gap_marker(output, batch.last(), batch.leader_epoch);
+            dropped_bytes_ += record_bytes(batch);
         }
+        if (!output.is_full && output.next < read->next)
+            pass_gap(output, Sequence(read->next.value - 1), batch.leader_epoch);
         flush(output);
     }
     return {};
@@ -157,7 +208,7 @@ Result<void> FetchEncoder::add_oversized(Term& term, FetchOutput& output) {
     if (item_count_ > 0) return {};
     const ReadAhead::Records held =
         MORTAR_TRY(call_.read_ahead.read(call_.fiber, term, output.key, output.next, 1));
-    if (call_.memory.is_full()) return {};
+    if (call_.memory.is_full() || held->pass() != output.pass) return {};
     Record record = held->from(output.next).front();
     const BatchView batch = MORTAR_TRY(view_batch(record.value));
     ByteVector repacked;
@@ -196,9 +247,9 @@ Result<void> FetchEncoder::add_messages(FetchOutput& output, std::span<const Rec
         if (output.is_full) break;
         if (record.kind == RecordKind::NATIVE_BATCH) {
             MORTAR_TRY(add_native_batch(output, writer, record));
-        } else if (has_span(record.kind)) {
+        } else if (record.kind == RecordKind::KAFKA_BATCH) {
             break;
-        } else {
+        } else if (record.kind != RecordKind::GAP) {
             add_message(output, writer, record);
         }
     }
@@ -228,17 +279,22 @@ Result<void> FetchEncoder::add_native_batch(FetchOutput& output, BatchWriter& wr
 void FetchEncoder::add_message(FetchOutput& output, BatchWriter& writer, const Record& record) {
     Message message = message_of(record, headers_);
     message.leader_epoch = shown(record.leader_epoch);
+    writer.skip_to(offset_of(record.sequence));
     output.is_full = !writer.add(message, pending_bytes_max(output));
     if (output.is_full) return;
-    output.next = output.next.next();
+    output.next = record.sequence.next();
     ++item_count_;
 }
 
 void FetchEncoder::pass_gap(FetchOutput& output, Sequence last, LeaderEpoch leader_epoch) {
     if (last < end_) {
         output.next = last.next();
-        return;
+    } else {
+        add_gap_marker(output, last, leader_epoch);
     }
+}
+
+void FetchEncoder::add_gap_marker(FetchOutput& output, Sequence last, LeaderEpoch leader_epoch) {
     const ByteVector marker = gap_marker();
     Record record;
     record.sequence = last;
@@ -272,7 +328,7 @@ void FetchEncoder::flush(FetchOutput& output, ByteSpan attached, std::shared_ptr
     if (part.owned.capacity() > 2 * part.owned.size()) part.owned.shrink_to_fit();
     output.bytes += part.size();
     bytes_ += part.size();
-    const std::size_t memory_bytes = part.owned.capacity() + attached.size();
+    const std::size_t memory_bytes = charge_for(part);
     call_.memory.charge(memory_bytes);
     charged_bytes_ += memory_bytes;
     output.batches.parts.push_back(std::move(part));

@@ -5,10 +5,13 @@
 // Errors:    those of TopicReader. The output is then void.
 // Suspends:  add_next.
 // Invariant: only the first message of a response may exceed the client's limits, or its batch if it is too large to unpack.
+//            A partition's batches all come from one pass of compaction or from its own log, so no marker or tombstone is missing
+//            between them.
 #pragma once
 
 #include "core/batch/kafka_batch.h"
 #include "core/kafka/call.h"
+#include "core/kafka/messages/records.h"
 
 namespace mortar::kafka {
 
@@ -21,22 +24,30 @@ struct FetchOutput {
     std::size_t bytes = 0;
     bool is_full = false;
     Batches batches = {};
+    // Where the read of the first batch began, and the pass of compaction that held it.
+    Sequence read_from = next;
+    std::uint64_t pass = NOT_COMPACTED;
+    std::vector<FetchResponse::AbortedTransaction> aborted = {};
+    Sequence listed_through = {};  // `aborted` has the transactions that begin up to here
 };
 
 class FetchEncoder {
   public:
     // bytes_max: the client's limit for the response.
-    FetchEncoder(Call& call, std::size_t bytes_max) : call_(call), client_bytes_max_(bytes_max) {}
+    FetchEncoder(Call& call, std::size_t bytes_max, bool is_read_committed)
+        : call_(call), client_bytes_max_(bytes_max), is_read_committed_(is_read_committed) {}
     ~FetchEncoder() { call_.memory.release(charged_bytes_); }
     FetchEncoder(const FetchEncoder&) = delete;
     FetchEncoder& operator=(const FetchEncoder&) = delete;
 
-    // Reads about `bytes`, and adds nothing after `end`, the last readable sequence. Afterwards the output has advanced or is full.
+    // Reads about `bytes`, and adds nothing after `end`, the last visible sequence. Afterwards the output has advanced or is full.
     Result<void> add_next(Term& term, FetchOutput& output, Sequence end, std::size_t bytes);
+    // Empties the output, which continues at `from`.
+    void restart(FetchOutput& output, Sequence from);
 
     std::size_t room_for(const FetchOutput& output) const;
     std::size_t bytes() const { return bytes_; }
-    // Of records that were read and did not fit.
+    // Of records that were read and did not fit, or were aborted and left out.
     std::size_t dropped_bytes() const { return dropped_bytes_; }
     // A measure of the work: the messages that were encoded, and the batches that were not.
     std::uint64_t item_count() const { return item_count_; }
@@ -51,15 +62,19 @@ class FetchEncoder {
 
     // Stops at a batch that must be unpacked.
     Result<void> add_records(FetchOutput& output, HeldRecords& held);
-    Result<void> add_unpacked(Term& term, FetchOutput& output, Sequence through,
-                              LeaderEpoch leader_epoch);
+    // For what was added from `from` on, without a suspension since it was read.
+    Result<void> list_aborted(const Term& term, FetchOutput& output, Sequence from) const;
+    // It uses none of the batch's bytes.
+    Result<void> add_unpacked(Term& term, FetchOutput& output, const Record& batch,
+                              Visibility visibility);
     Result<void> add_oversized(Term& term, FetchOutput& output);
     Result<ByteVector> repack(const BatchView& batch, std::uint64_t first_offset_delta);
-    // Takes the plain records and native batches at the front.
+    // Takes the plain records and native batches at the front, and the gaps between them.
     Result<void> add_messages(FetchOutput& output, std::span<const Record> records);
     Result<void> add_native_batch(FetchOutput& output, BatchWriter& writer, const Record& record);
     void add_message(FetchOutput& output, BatchWriter& writer, const Record& record);
     void pass_gap(FetchOutput& output, Sequence last, LeaderEpoch leader_epoch);
+    void add_gap_marker(FetchOutput& output, Sequence last, LeaderEpoch leader_epoch);
     // It is copied if there is no lender.
     void add_batch(FetchOutput& output, const Record& record, HeldRecords* lender);
     void flush(FetchOutput& output, ByteSpan attached = {},
@@ -68,6 +83,7 @@ class FetchEncoder {
 
     Call& call_;
     std::size_t client_bytes_max_;
+    bool is_read_committed_;
     std::size_t bytes_ = 0;
     std::size_t dropped_bytes_ = 0;
     std::size_t charged_bytes_ = 0;

@@ -19,7 +19,8 @@ std::size_t count_of_first_topic(std::span<const FetchSession::Entry> entries) {
 
 bool has_news(const FetchSession::Entry& entry, const FetchResponse::Partition& result) {
     return result.code != Code::NONE || !result.batches.parts.empty() || result.divergence ||
-           result.end != entry.end || result.log_start != entry.log_start;
+           result.end != entry.end || result.stable_end != entry.stable_end ||
+           result.log_start != entry.log_start;
 }
 
 }  // namespace
@@ -54,6 +55,7 @@ FetchResponse FetchSession::finish(
         entry.had_records = !result.batches.parts.empty();
         if (!has_news(entry, result)) continue;
         entry.end = result.end;
+        entry.stable_end = result.stable_end;
         entry.log_start = result.log_start;
         auto& topics = response.topics;
         if (topics.empty() || topics.back().id != entry.topic->id ||

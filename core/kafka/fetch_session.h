@@ -31,6 +31,7 @@ class FetchSession {
         FetchRequest::Partition wanted;
         // What the client was told last.
         std::int64_t end = -1;
+        std::int64_t stable_end = -1;
         std::int64_t log_start = -1;
         bool had_records = false;
     };

@@ -2,8 +2,8 @@
 
 namespace mortar::kafka {
 
-HeldRecords::HeldRecords(RecordBatch read, OutboxBudget& budget)
-    : read_(std::move(read)), budget_(budget) {
+HeldRecords::HeldRecords(RecordBatch read, OutboxBudget& budget, std::uint64_t pass)
+    : read_(std::move(read)), budget_(budget), pass_(pass) {
     MORTAR_ASSERT(!read_.records.empty());
     stored_bytes_ = stored_bytes_from(first());
 }

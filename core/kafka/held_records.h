@@ -10,13 +10,15 @@ namespace mortar::kafka {
 class HeldRecords : public std::enable_shared_from_this<HeldRecords> {
   public:
     // At least one record. The budget must outlive every loan.
-    HeldRecords(RecordBatch read, OutboxBudget& budget);
+    HeldRecords(RecordBatch read, OutboxBudget& budget, std::uint64_t pass = 0);
     ~HeldRecords() { budget_.release(charged_bytes_); }
     HeldRecords(const HeldRecords&) = delete;
     HeldRecords& operator=(const HeldRecords&) = delete;
 
     Sequence first() const { return read_.records.front().sequence; }
     Sequence last() const { return read_.records.back().last(); }
+    // See StoredReader::pass_of.
+    std::uint64_t pass() const { return pass_; }
     // The record that covers the sequence, and those after it.
     std::span<const Record> from(Sequence sequence) const;
     std::size_t stored_bytes() const { return stored_bytes_; }
@@ -33,6 +35,7 @@ class HeldRecords : public std::enable_shared_from_this<HeldRecords> {
   private:
     RecordBatch read_;
     OutboxBudget& budget_;
+    std::uint64_t pass_;
     std::size_t stored_bytes_ = 0;
     std::size_t lent_bytes_ = 0;
     std::size_t charged_bytes_ = 0;

@@ -35,17 +35,24 @@ std::optional<LeaderHint> LeaderHints::for_code(Code code) {
     return LeaderHint{leader_->node_id, leader_epoch_};
 }
 
-Result<LeaderEpoch> epoch_of_record(Fiber& fiber, const Term& term, PartitionKey key,
-                                    Sequence sequence) {
+Result<LeaderEpoch> epoch_of_record(Fiber& fiber, Term& term, PartitionKey key, Sequence sequence) {
     Partition& partition = *MORTAR_TRY(term.view.range_of(key)).partition;
     if (sequence > partition.inherited_end(term.leader_epoch)) return term.leader_epoch;
-    Result<LeaderEpoch> found = partition.epoch_at(fiber, sequence);
-    if (found.ok() || found.is(ErrorCode::CANCELLED)) return found;
-    return make_error(ErrorCode::QUORUM_LOST, found.error().to_string());
+    if (term.reader.pass_of(key, sequence) == NOT_COMPACTED) {
+        Result<LeaderEpoch> found = partition.epoch_at(fiber, sequence);
+        if (found.ok() || found.is(ErrorCode::CANCELLED)) return found;
+        if (term.reader.pass_of(key, sequence) == NOT_COMPACTED)
+            return make_error(ErrorCode::QUORUM_LOST, found.error().to_string());
+    }
+    const Result<StoredRecords> read =
+        term.reader.read_records(fiber, key.topic_id, {key.partition, sequence}, 1, 1);
+    if (read.ok()) return read->records.front().leader_epoch;
+    return read.is(ErrorCode::OUT_OF_RANGE)
+               ? make_error(ErrorCode::QUORUM_LOST, read.error().detail)
+               : read.error();
 }
 
-Result<EpochEnd> find_epoch_end(Fiber& fiber, const Term& term, PartitionKey key,
-                                LeaderEpoch wanted) {
+Result<EpochEnd> find_epoch_end(Fiber& fiber, Term& term, PartitionKey key, LeaderEpoch wanted) {
     const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
     if (!term.knows_end(range))
         return make_error(ErrorCode::QUORUM_LOST, "the partition's end is not known yet: retry");

@@ -36,15 +36,13 @@ class LeaderHints {
 };
 
 // The epoch of a record of the partition's range, or the one that the next record will have.
-Result<LeaderEpoch> epoch_of_record(Fiber& fiber, const Term& term, PartitionKey key,
-                                    Sequence sequence);
+Result<LeaderEpoch> epoch_of_record(Fiber& fiber, Term& term, PartitionKey key, Sequence sequence);
 
 struct EpochEnd {
     LeaderEpoch leader_epoch;  // of the record before `next`, if that is still kept
     Sequence next;             // the first record of a later epoch, or the end
 };
-Result<EpochEnd> find_epoch_end(Fiber& fiber, const Term& term, PartitionKey key,
-                                LeaderEpoch wanted);
+Result<EpochEnd> find_epoch_end(Fiber& fiber, Term& term, PartitionKey key, LeaderEpoch wanted);
 
 inline LeaderEpoch stored_epoch(std::int32_t shown) {
     MORTAR_ASSERT(shown >= 0);

@@ -22,7 +22,11 @@ Result<ReadAhead::Records> ReadAhead::read(Fiber& fiber, Term& term, PartitionKe
                                            Sequence from, std::size_t bytes) {
     if (std::exchange(leader_epoch_, term.leader_epoch) != term.leader_epoch) forget_expired(NEVER);
     while (Stream* stream = seek(key, from)) {
-        if (!stream->reads.empty()) return pop(*stream);
+        if (!stream->reads.empty()) {
+            if (stream->reads.front()->pass() == term.reader.pass_of(key, from))
+                return pop(*stream);
+            break;
+        }
         if (!stream->is_being_read) break;
         MORTAR_TRY(advanced_.wait(fiber));
     }
@@ -172,9 +176,10 @@ void ReadAhead::read_step(Fiber& fiber, PartitionKey key, Stream& stream) {
 
 Result<ReadAhead::Records> ReadAhead::read_log(Fiber& fiber, Term& term, PartitionKey key,
                                                Sequence from, std::size_t bytes) {
-    RecordBatch read = MORTAR_TRY(term.reader.read_records(
+    StoredRecords read = MORTAR_TRY(term.reader.read_records(
         fiber, key.topic_id, {key.partition, from}, UINT32_MAX, std::min(bytes, FETCH_STEP_BYTES)));
-    return std::make_shared<HeldRecords>(std::move(read), memory_);
+    const std::uint64_t pass = read.pass;
+    return std::make_shared<HeldRecords>(std::move(read), memory_, pass);
 }
 
 }  // namespace mortar::kafka

@@ -3,7 +3,8 @@
 // Owns:      those records until they are fetched or expire, and its fibers. They count in the outboxes' budget.
 // Errors:    read: those of TopicReader. A read ahead that fails is left to the fetch to repeat.
 // Suspends:  read, close.
-// Invariant: it holds only committed records of one term. Whether a client may still see them is for the caller to check.
+// Invariant: it holds only committed records of one term, and returns none that compaction has replaced.
+//            Whether a client may still see them is for the caller to check.
 #pragma once
 
 #include <list>

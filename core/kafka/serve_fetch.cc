@@ -28,7 +28,7 @@ class Fetch {
           request_(request),
           env_(call.node.env),
           term_(call.node.terms.enter()),
-          encoder_(call, unsigned_bytes(request.bytes_max)) {}
+          encoder_(call, unsigned_bytes(request.bytes_max), is_read_committed()) {}
 
     FetchResponse run() {
         const MutationId resolved_at = call_.node.catalog().last_mutation();
@@ -58,15 +58,17 @@ class Fetch {
         Sequence requested;
         // As last seen. Its pointer is valid until the next suspension.
         TopicView::Range range = {};
+        Sequence visible = {};  // the end of the range at the request's isolation level
         bool knows_end = false;
         std::optional<FetchResponse::Divergence> divergence = {};
 
         bool is_readable() const { return code == Code::NONE && !divergence; }
-        bool is_behind() const { return is_readable() && knows_end && next <= range.last; }
+        bool is_behind() const { return is_readable() && knows_end && next <= visible; }
         bool has_more() const { return is_behind() && !is_full; }
     };
 
     Term& term() const { return **term_; }
+    bool is_read_committed() const { return request_.isolation_level != READ_UNCOMMITTED; }
 
     void resolve() {
         sources_.reserve(entries_.size());
@@ -111,10 +113,9 @@ class Fetch {
             const Topic* topic = call_.node.catalog().find_topic(source.key.topic_id);
             if (topic == nullptr || source.code != Code::NONE || source.bytes == 0) continue;
             const Sequence purged = topic->retention.trimmed_through(source.key.partition.value);
-            if (source.lowest > purged) continue;
+            if (std::min(source.lowest, source.requested) > purged) continue;
             if (source.requested <= purged) source.code = Code::OFFSET_OUT_OF_RANGE;
-            source.batches = {};
-            source.next = source.requested;
+            encoder_.restart(source, source.requested);
         }
     }
 
@@ -179,8 +180,10 @@ class Fetch {
                 continue;
             }
             source.range = *range;
+            source.visible = is_read_committed() ? range->stable : range->last;
             source.knows_end = term().knows_end(*range);
             if (source.divergence) continue;
+            if (is_overtaken(source)) encoder_.restart(source, source.requested);
             // A producer can know an offset before this node's own disk has made it readable.
             if (source.next < range->first ||
                 source.next > std::max(range->last, range->partition->end().last).next())
@@ -190,9 +193,16 @@ class Fetch {
         return count;
     }
 
+    // A fetch may wait longer than tombstones are kept, so it must not hold on to values that compaction has removed.
+    bool is_overtaken(const Source& source) const {
+        return source.bytes > 0 &&
+               term().reader.pass_of(source.key, source.read_from) != source.pass;
+    }
+
     void gather() {
         const std::size_t count = look();
         if (count == 0) return;
+        has_read_ = true;
         share_bytes_ = std::max(FETCH_BYTES_MAX / count, FETCH_STEP_BYTES);
         for (Source* source : order_) {
             while (source->has_more()) {
@@ -214,7 +224,7 @@ class Fetch {
             return;
         }
         const std::uint64_t item_count = encoder_.item_count();
-        const Result<void> added = encoder_.add_next(term(), source, source.range.last,
+        const Result<void> added = encoder_.add_next(term(), source, source.visible,
                                                      std::max(wanted, FETCH_READ_BYTES_MIN));
         if (!added.ok()) {
             source.code = partition_code(added.error());
@@ -223,7 +233,7 @@ class Fetch {
         } else if (source.is_full && source.bytes == 0) {
             is_cut_off_ =
                 2 * bytes >= clamped_bytes(request_.bytes_max) && bytes >= FETCH_STEP_BYTES;
-        } else if (source.next.plus(BacklogPace::BACKLOG_COUNT_MIN) <= source.range.last) {
+        } else if (source.next.plus(BacklogPace::BACKLOG_COUNT_MIN) <= source.visible) {
             resume_at_ = term().serving.publisher.backlog_pace().on_delivered(
                 env_.clock.recent(), encoder_.bytes() - bytes, encoder_.item_count() - item_count);
         }
@@ -282,7 +292,7 @@ class Fetch {
     bool wait_for_records(MonoTime deadline) {
         if (env_.clock.now() >= deadline) return false;
         // Records may have been committed while others were read.
-        if (encoder_.bytes() > 0 && (look() > 0 || has_error())) return true;
+        if (std::exchange(has_read_, false) && (look() > 0 || has_error())) return true;
         std::vector<Event*> events{&term().ended};
         for (const Source& source : sources_)
             events.push_back(&source.range.partition->committed());
@@ -307,14 +317,13 @@ class Fetch {
     static FetchResponse::Partition result_of(std::int32_t index, Source& source) {
         if (source.code != Code::NONE) return {index, source.code};
         if (!source.knows_end) return {index, Code::NOT_LEADER_OR_FOLLOWER};
-        const std::int64_t end = offset_of(source.range.last.next());
         return {index,
                 Code::NONE,
-                end,
-                end,
+                offset_of(source.range.last.next()),
+                offset_of(source.range.stable.next()),
                 offset_of(source.range.first),
                 {std::move(source.batches)},
-                {},
+                std::move(source.aborted),
                 source.divergence};
     }
 
@@ -329,7 +338,8 @@ class Fetch {
     std::size_t share_bytes_ = 0;  // a partition that has so much leaves the rest to others
     bool is_cut_off_ =
         false;  // a partition's first batch did not fit in a response that is large enough
-    MonoTime resume_at_;  // the response is held back until then
+    bool has_read_ = false;  // since the last look
+    MonoTime resume_at_;     // the response is held back until then
 };
 
 }  // namespace

@@ -74,16 +74,18 @@ Result<Position> find_highest_time(Call& call, Term& term, PartitionKey key) {
     Position found =
         MORTAR_TRY(find_by_time(call, search, static_cast<std::int64_t>(highest_unix_ms)));
     if (found.offset >= 0) return found;
+    const MutationId scanned_at = call.node.catalog().last_mutation();
     const std::int64_t highest_kept = MORTAR_TRY(search.highest_event_time(call.fiber));
     found = MORTAR_TRY(find_by_time(call, search, highest_kept));
-    // If retention removed that message meanwhile, the caller starts again.
-    if (found.offset < 0)
-        MORTAR_TRY(term.view.range_at(key.topic_id, {key.partition, range.first}));
+    // If retention or compaction removed that message meanwhile, the caller starts again.
+    if (found.offset < 0 && highest_kept != NO_EVENT_TIME &&
+        call.node.catalog().last_mutation() != scanned_at)
+        return make_error(ErrorCode::OUT_OF_RANGE);
     return found;
 }
 
 // The offset is of use without its epoch, so a record that cannot be read is no error.
-Position position_at(Call& call, const Term& term, PartitionKey key, Sequence sequence) {
+Position position_at(Call& call, Term& term, PartitionKey key, Sequence sequence) {
     Position position{Code::NONE, offset_of(sequence)};
     if (!call.node.catalog().features().kafka_leader_epochs) return position;
     const Result<LeaderEpoch> found = epoch_of_record(call.fiber, term, key, sequence);
@@ -98,12 +100,14 @@ bool is_known_position(std::int64_t wanted, std::int16_t version) {
            version >= FIRST_VERSION_WITH_POSITION[index];
 }
 
-Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::int64_t wanted) {
+Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::int64_t wanted,
+                               bool is_read_committed) {
     if (!is_known_position(wanted, call.version)) return Position{Code::UNSUPPORTED_VERSION};
     while (true) {
         MORTAR_TRY(call.node.gate.check_read());
         const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
-        if (wanted == POSITION_LATEST) return position_at(call, term, key, range.last.next());
+        const Sequence end = (is_read_committed ? range.stable : range.last).next();
+        if (wanted == POSITION_LATEST) return position_at(call, term, key, end);
         if (wanted == POSITION_EARLIEST || wanted == POSITION_EARLIEST_LOCAL)
             return position_at(call, term, key, range.first);
         if (wanted < POSITION_EARLIEST_LOCAL) return Position();
@@ -111,6 +115,7 @@ Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::in
         Result<Position> found = wanted == POSITION_HIGHEST_TIME
                                      ? find_highest_time(call, term, key)
                                      : find_by_time(call, search, wanted);
+        if (found.ok() && found->offset >= offset_of(end)) return Position();
         if (!found.is(ErrorCode::OUT_OF_RANGE)) return found;
     }
 }
@@ -132,6 +137,8 @@ Result<Position> find_end_of(Call& call, Term& term, PartitionKey key, std::int3
 
 Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
     MORTAR_TRY(call.node.gate.check_change());
+    const CleanupPolicy policy = MORTAR_TRY(term.view.find(key.topic_id))->cleanup;
+    if (policy.compacts && !policy.deletes) return Position{Code::POLICY_VIOLATION};
     const std::int64_t end = offset_of(MORTAR_TRY(term.view.range_of(key)).last.next());
     if (offset == POSITION_LATEST) offset = end;
     if (offset < 0 || offset > end) return Position{Code::OFFSET_OUT_OF_RANGE};
@@ -171,8 +178,9 @@ std::vector<TopicResult<Position>> serve_positions(Call& call,
 }  // namespace
 
 ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request) {
-    const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
-        return find_position(call, term, topic.key(at.index), at.position);
+    const auto resolve = [&](Term& term, const FoundTopic& topic, const PartitionAt& at) {
+        return find_position(call, term, topic.key(at.index), at.position,
+                             request.isolation_level != READ_UNCOMMITTED);
     };
     return {serve_positions(call, request.topics, Right::SEE, resolve)};
 }

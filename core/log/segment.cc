@@ -22,6 +22,8 @@ std::string log_file_name(Sequence base_sequence, std::string_view suffix) {
     return name.append(digits).append(suffix);
 }
 
+}  // namespace
+
 // Whoever sends one of a few records may hold it for long, and would hold whole blocks with it.
 void own_alone(RecordBatch& batch, std::size_t bytes_max) {
     const auto owned = std::make_shared<ByteVector>();
@@ -39,8 +41,6 @@ void own_alone(RecordBatch& batch, std::size_t bytes_max) {
     batch.owners = {owned};
     batch.pinned_bytes = bytes_max;
 }
-
-}  // namespace
 
 std::string segment_file_name(Sequence base_sequence) {
     return log_file_name(base_sequence, SEGMENT_SUFFIX);

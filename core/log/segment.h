@@ -85,6 +85,8 @@ struct RecordBatch {
         pinned_bytes += owner_bytes;
     }
 };
+// Copies the records' bytes, at most so many, and releases their owners.
+void own_alone(RecordBatch& batch, std::size_t bytes_max);
 
 // The whole records that cover from..through, which must be in the file: at least one, and about bytes_max.
 struct SegmentRead {

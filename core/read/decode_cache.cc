@@ -16,7 +16,8 @@ constexpr std::size_t PAUSED_DECODER_COUNT_MAX = 64;
 }  // namespace
 
 bool LogIdentity::is_same(const LogIdentity& other) const {
-    return key == other.key && cut_id == other.cut_id && !log.owner_before(other.log) &&
+    return key == other.key && cut_id == other.cut_id && pass == other.pass &&
+           visibility == other.visibility && !log.owner_before(other.log) &&
            !other.log.owner_before(log);
 }
 

@@ -1,6 +1,6 @@
 // What MessageReader keeps between reads: decoded runs, and decoders that stopped inside a batch. Each kind has a budget.
 // Suspends:  nothing.
-// Invariant: an entry is found only for the log that it came from, and only until that log is truncated.
+// Invariant: an entry is found only for the log that it came from, and only until that log is truncated or compacted there.
 #pragma once
 
 #include <list>
@@ -8,6 +8,7 @@
 
 #include "core/log/partition_log.h"
 #include "core/read/batch_decoder.h"
+#include "core/read/stored_reader.h"
 
 namespace mortar {
 
@@ -16,6 +17,8 @@ struct LogIdentity {
     PartitionKey key;
     std::weak_ptr<const PartitionLog> log;
     std::uint64_t cut_id = 0;
+    std::uint64_t pass = NOT_COMPACTED;
+    Visibility visibility = Visibility::COMMITTED;  // of the reader that decoded the entry
 
     bool is_same(const LogIdentity& other) const;
 };

@@ -16,12 +16,10 @@ constexpr std::size_t COPY_BLOCK_BYTES_MAX = 8U << 10;
 Result<bool> MessageCollector::try_add(const Record& stored) {
     MORTAR_ASSERT(stored.covers(next_));
     if (stored.kind == RecordKind::GAP) {
-        add_gap(stored.last().next());
+        advance_to(stored.last().next());
         return true;
     }
     if (has_span(stored.kind) && !is_direct(stored)) return false;
-    is_stopped_ = is_gap();
-    if (is_stopped_) return true;
     if (stored.kind == RecordKind::KAFKA_BATCH) {
         MORTAR_TRY(add_kafka_batch(stored));
     } else if (stored.kind == RecordKind::NATIVE_BATCH) {
@@ -31,24 +29,28 @@ Result<bool> MessageCollector::try_add(const Record& stored) {
     }
     borrows_ = true;
     used_bytes_ += record_bytes(stored);
-    next_ = std::min(stored.last(), through_).next();
+    // Only a native batch is taken in part.
+    const std::uint64_t added_count = result_.records.size() - count_;
+    const std::uint64_t taken_count = std::min(
+        {added_count, wanted_.count_max - count_, sequence_distance(next_, wanted_.through) + 1});
+    advance_to(taken_count < added_count ? next_.plus(taken_count) : stored.last().next());
+    count_ += taken_count;
     return true;
 }
 
 bool MessageCollector::is_direct(const Record& batch) const {
-    if (batch.value.size() > std::min<std::uint64_t>(bytes_max_, DIRECT_BATCH_BYTES_MAX))
+    if (batch.value.size() > std::min<std::uint64_t>(wanted_.bytes_max, DIRECT_BATCH_BYTES_MAX))
         return false;
-    const bool is_whole = batch.sequence == next_ && batch.last() <= through_;
-    if (batch.kind == RecordKind::NATIVE_BATCH)
-        return is_whole || sequence_distance(from_, through_) > batch.span / NATIVE_REREADS_MAX;
-    if (!is_whole) return false;
+    const bool is_inside = batch.sequence == next_ && batch.last() <= wanted_.through;
+    const std::uint64_t room = wanted_.count_max - count_;
+    if (batch.kind == RecordKind::NATIVE_BATCH) {
+        const std::uint64_t reach =
+            std::min(sequence_distance(wanted_.from, wanted_.through), wanted_.count_max - 1);
+        return (is_inside && batch.span <= room) || reach > batch.span / NATIVE_REREADS_MAX;
+    }
+    if (!is_inside) return false;
     const Result<kafka::BatchView> view = kafka::view_batch(batch.value);
-    return view.ok() && view->compression == kafka::Compression::NONE && view->count == batch.span;
-}
-
-void MessageCollector::add_gap(Sequence end) {
-    is_stopped_ = !result_.records.empty();
-    if (!is_stopped_) next_ = std::min(end, through_.next());
+    return view.ok() && view->compression == kafka::Compression::NONE && view->count <= room;
 }
 
 Result<void> MessageCollector::add_native_batch(const Record& batch) {
@@ -56,7 +58,8 @@ Result<void> MessageCollector::add_native_batch(const Record& batch) {
     if (records.empty()) records.reserve(std::min<std::uint64_t>(2 * batch.span, ENOUGH_MESSAGES));
     if (!expand_native_batch(batch, result_))
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "a message is malformed");
-    records.erase(records.begin(), std::ranges::find(records, from_, &Record::sequence));
+    records.erase(records.begin(),
+                  std::ranges::lower_bound(records, wanted_.from, {}, &Record::sequence));
     return {};
 }
 
@@ -78,20 +81,21 @@ void MessageCollector::add(const DecodedRun& run) {
     const auto first =
         std::ranges::lower_bound(run.entries, sequence_distance(run.batch.sequence, next_),
                                  std::less(), &DecodedRun::Entry::index);
-    const Sequence found = first == run.entries.end() ? run.next : run.sequence_of(*first);
-    if (found > next_) return add_gap(found);
-    is_stopped_ = is_gap();
+    const auto sequence_at = [&run](auto entry) {
+        return entry == run.entries.end() ? run.next : run.sequence_of(*entry);
+    };
     auto end = first;
     std::size_t bytes = 0;
-    for (; end != run.entries.end() && !is_full() && !end->is_oversized &&
-           run.sequence_of(*end) == next_;
-         ++end) {
+    advance_to(sequence_at(first));
+    while (end != run.entries.end() && !is_full() && !end->is_oversized) {
         bytes += end->size_bytes();
         used_bytes_ += sizeof(DecodedRun::Entry) + end->size_bytes();
-        next_ = next_.next();
+        ++count_;
+        advance_to(sequence_at(++end));
     }
+    if (end == first) return;
     ByteReader copied(copy(ByteSpan(run.bytes).subspan(first->offset, bytes)));
-    if (result_.records.empty()) result_.records.reserve(sequence_distance(found, next_));
+    if (result_.records.empty()) result_.records.reserve(count_);
     for (const DecodedRun::Entry& entry : std::span(first, end)) {
         Record& message = result_.records.emplace_back(message_head(run.batch, entry.index));
         message.key = copied.bytes(entry.key_bytes);
@@ -121,7 +125,7 @@ Messages MessageCollector::finish(RecordBatch stored) {
         result_.pinned_bytes += stored.pinned_bytes;
     }
     // The last batch may have added more, or may be malformed.
-    if (!result_.is_gap()) result_.records.resize(sequence_distance(from_, next_));
+    result_.records.resize(count_);
     result_.next = next_;
     return std::move(result_);
 }

@@ -11,14 +11,13 @@ namespace mortar {
 
 class MessageCollector {
   public:
-    MessageCollector(Sequence from, Sequence through, std::uint64_t bytes_max)
-        : from_(from), through_(through), bytes_max_(bytes_max), next_(from) {}
+    explicit MessageCollector(const WantedRecords& wanted) : wanted_(wanted), next_(wanted.from) {}
 
     Sequence next() const { return next_; }
-    bool is_empty() const { return next_ == from_; }
+    bool is_empty() const { return next_ == wanted_.from; }
     bool is_full() const {
-        return is_stopped_ || next_ > through_ || used_bytes_ >= bytes_max_ ||
-               result_.records.size() >= ENOUGH_MESSAGES;
+        return next_ > wanted_.through || used_bytes_ >= wanted_.bytes_max ||
+               count_ >= std::min<std::uint64_t>(wanted_.count_max, ENOUGH_MESSAGES);
     }
 
     // Both must cover next(). False, and no change, for a batch that should be cached: one that is compressed, large, or wanted
@@ -33,19 +32,16 @@ class MessageCollector {
     // A tiny message takes far more memory as a Record than in its batch.
     static constexpr std::size_t ENOUGH_MESSAGES = 4096;
 
-    bool is_gap() const { return result_.is_gap() && !is_empty(); }
     bool is_direct(const Record& batch) const;
-    void add_gap(Sequence end);
+    void advance_to(Sequence end) { next_ = std::min(end, wanted_.through.next()); }
     Result<void> add_native_batch(const Record& batch);
     Result<void> add_kafka_batch(const Record& batch);
     ByteSpan copy(ByteSpan bytes);
 
-    Sequence from_;
-    Sequence through_;
-    std::uint64_t bytes_max_;
+    WantedRecords wanted_;
     Sequence next_;
     std::uint64_t used_bytes_ = 0;
-    bool is_stopped_ = false;
+    std::uint64_t count_ = 0;  // of the messages before next_
     bool borrows_ = false;
     Messages result_;
     std::shared_ptr<ByteVector> block_;

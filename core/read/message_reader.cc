@@ -33,22 +33,26 @@ Error undecodable_batch(PartitionKey key, Sequence sequence, const Error& cause)
 
 class MessageReader::Impl {
   public:
-    Impl(Env& env, PartitionTable& partitions, std::size_t cache_bytes)
+    Impl(Env& env, PartitionTable& partitions, StoredReader& stored, std::size_t cache_bytes)
         : partitions_(partitions),
+          stored_(stored),
           decoding_(std::make_shared<Quota>(cache_bytes)),
           runs_(env.clock, cache_bytes),
           paused_(cache_bytes) {}
 
     Result<Messages> read(Fiber& fiber, PartitionKey key, Sequence from, Sequence through,
-                          std::uint64_t bytes_max) {
+                          std::uint64_t bytes_max, const ReadFilter& filter) {
         const Partition* partition = partitions_.find(key);
         if (partition == nullptr) return changed_meanwhile(key);
-        const LogIdentity source{key, partition->shared_log(), partition->log().cut_id()};
-        MessageCollector result(from, through, bytes_max);
-        RecordBatch stored;
+        LogIdentity source{key, partition->shared_log(), partition->log().cut_id(),
+                           stored_.pass_of(key, from), filter.visibility};
+        MessageCollector result({from, through, filter.count_max, bytes_max});
+        StoredRecords stored;
         Result<bool> added = add_decoded(fiber, source, nullptr, result);
         if (added.ok() && !*added) {
-            stored = MORTAR_TRY(read_log(fiber, source, from, through, bytes_max));
+            ++stats_.log_read_count;
+            stored = MORTAR_TRY(stored_.read(fiber, key, from, through, bytes_max, filter));
+            source.pass = stored.pass;
             if (std::ranges::none_of(stored.records, has_span, &Record::kind)) {
                 const Sequence next = stored.records.back().sequence.next();
                 return Messages{std::move(stored), next};
@@ -83,24 +87,16 @@ class MessageReader::Impl {
     }
 
   private:
-    Result<RecordBatch> read_log(Fiber& fiber, const LogIdentity& source, Sequence from,
-                                 Sequence through, std::uint64_t bytes_max) {
-        Partition* partition = partitions_.find(source.key);
-        if (partition == nullptr || partition->shared_log() != source.log.lock() ||
-            partition->flushed() < through)
-            return changed_meanwhile(source.key);
-        ++stats_.log_read_count;
-        return partition->read(fiber, from, through, bytes_max);
-    }
-
     Result<void> add_stored(Fiber& fiber, const LogIdentity& source, const RecordBatch& stored,
                             MessageCollector& result) {
         for (const Record& record : stored.records) {
+            // A gap takes no room. A group that passes it now has no lag after its last message.
+            if (result.is_full() && record.kind != RecordKind::GAP) break;
             if (!MORTAR_TRY(result.try_add(record))) {
                 MORTAR_TRY(add_decoded(fiber, source, &record, result));
                 fiber.scheduler().yield_if_due(fiber);
             }
-            if (result.is_full() || result.next() <= record.last()) break;
+            if (result.next() <= record.last()) break;
         }
         return {};
     }
@@ -144,6 +140,7 @@ class MessageReader::Impl {
     }
 
     PartitionTable& partitions_;
+    StoredReader& stored_;
     kafka::CodecPool codecs_;
     std::shared_ptr<Quota> decoding_;  // a decoder that needs more than all of it works alone
     Mutex large_message_;
@@ -152,15 +149,19 @@ class MessageReader::Impl {
     Stats stats_;
 };
 
-MessageReader::MessageReader(Env& env, PartitionTable& partitions, std::size_t cache_bytes)
-    : impl_(std::make_unique<Impl>(env, partitions, cache_bytes)) {}
+MessageReader::MessageReader(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
+                             std::size_t cache_bytes)
+    : stored_(metadata, partitions, cache_bytes / 2),
+      impl_(std::make_unique<Impl>(env, partitions, stored_, cache_bytes)) {}
 
 MessageReader::~MessageReader() = default;
 
 Result<Messages> MessageReader::read(Fiber& fiber, PartitionKey key, Sequence from,
-                                     Sequence through, std::uint64_t bytes_max) {
+                                     Sequence through, std::uint64_t bytes_max,
+                                     const ReadFilter& filter) {
     MORTAR_ASSERT(from <= through);
-    return impl_->read(fiber, key, from, through, std::max<std::uint64_t>(bytes_max, 1));
+    MORTAR_ASSERT(filter.visibility != Visibility::STORED);
+    return impl_->read(fiber, key, from, through, std::max<std::uint64_t>(bytes_max, 1), filter);
 }
 
 Result<void> MessageReader::visit_times(Fiber& fiber, PartitionKey key, const Record& batch,

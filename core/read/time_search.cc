@@ -31,7 +31,8 @@ Result<std::optional<TimeSearch::Found>> TimeSearch::by_event_time(Fiber& fiber,
             if (found) return found;
         }
         next = batch.records.back().last().next();
-        if (latest_event_time_of(batch.records.back()) < latest)
+        const Record& last = batch.records.back();
+        if (last.kind != RecordKind::GAP && latest_event_time_of(last) < latest)
             next = MORTAR_TRY(first_at_or_after(fiber, next, latest, latest_event_time_of));
     }
     return std::optional<Found>();
@@ -41,7 +42,9 @@ Result<std::int64_t> TimeSearch::highest_event_time(Fiber& fiber) {
     std::int64_t highest = NO_EVENT_TIME;
     for (Sequence next = first_; next < end_;) {
         const EventTimeIndex::Stretch* stretch = MORTAR_TRY(find_stretch(fiber, next));
-        if (stretch != nullptr && stretch->first >= first_ && stretch->last < end_) {
+        // The index also counts what compaction has removed.
+        if (stretch != nullptr && stretch->first >= first_ && stretch->last < end_ &&
+            reader_.pass_of(key_, stretch->first) == NOT_COMPACTED) {
             highest = std::max(highest, stretch->highest_unix_ms);
             next = stretch->last.next();
             continue;

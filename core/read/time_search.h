@@ -1,5 +1,5 @@
 // TimeSearch finds a partition's messages by time, among those that it held when the search began. It decompresses a batch only
-// if its head says that the result may be inside.
+// if its head says that the result may be inside. As in Kafka, markers and aborted messages count.
 // Errors:   those of TopicReader. The searches by event time give OUT_OF_RANGE if retention overtakes them.
 // Suspends: all.
 #pragma once
@@ -16,14 +16,16 @@ class TimeSearch {
         LeaderEpoch leader_epoch;
     };
 
+    TimeSearch(TopicReader& reader, PartitionKey key, Sequence first, Sequence end)
+        : reader_(reader), key_(key), first_(first), end_(end) {}
     TimeSearch(TopicReader& reader, PartitionKey key, const TopicView::Range& range)
-        : reader_(reader), key_(key), first_(range.first), end_(range.last.next()) {}
+        : TimeSearch(reader, key, range.first, range.last.next()) {}
 
     // The first message that was stored at or after that time, or else the end.
     Result<Sequence> by_stored_time(Fiber& fiber, std::uint64_t unix_ms);
     // The first message whose event time is at least that.
     Result<std::optional<Found>> by_event_time(Fiber& fiber, std::int64_t unix_ms);
-    // NO_EVENT_TIME if there is no message. It reads all that the partition's EventTimeIndex does not cover.
+    // NO_EVENT_TIME if there is no message. It reads all that the partition's EventTimeIndex does not cover, and all that is compacted.
     Result<std::int64_t> highest_event_time(Fiber& fiber);
 
   private:

@@ -62,7 +62,7 @@ Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const Locate
     for (const PartitionIndex partition : partitions) {
         const PartitionKey key{request.topic_id, partition};
         // The position refers to this end. The partition may grow or be trimmed during a search.
-        const Sequence last = MORTAR_TRY(view_.range_of(key)).last;
+        const Sequence last = MORTAR_TRY(view_.range_of(key)).stable;
         const Sequence sequence = MORTAR_TRY(resolve(fiber, key, request));
         locations.push_back({{partition, sequence}, std::max(last, Sequence(sequence.value - 1))});
     }
@@ -72,7 +72,7 @@ Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const Locate
 Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
                                       const LocateRequest& request) {
     const TopicView::Range range = MORTAR_TRY(view_.range_of(key));
-    const Sequence end = range.last.next();
+    const Sequence end = range.stable.next();
     switch (request.origin) {
         case LocateRequest::Origin::EARLIEST:
             return range.first;
@@ -82,7 +82,7 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
             MORTAR_TRY(view_.range_at(key.topic_id, {key.partition, Sequence(request.value)}));
             return Sequence(request.value);
         case LocateRequest::Origin::TIME:
-            return TimeSearch(*this, key, range).by_stored_time(fiber, request.value);
+            return TimeSearch(*this, key, range.first, end).by_stored_time(fiber, request.value);
         case LocateRequest::Origin::LAST:
             return start_of_last(fiber, key, request.value);
     }
@@ -91,7 +91,7 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
 
 // Goes back by `count` sequences, and then by as many as had no message, and so on.
 Result<Sequence> TopicReader::start_of_last(Fiber& fiber, PartitionKey key, std::uint64_t count) {
-    Sequence end = MORTAR_TRY(view_.range_of(key)).last.next();
+    Sequence end = MORTAR_TRY(view_.range_of(key)).stable.next();
     std::uint64_t scanned_bytes = 0;
     while (true) {
         const Sequence first = MORTAR_TRY(view_.range_of(key)).first;
@@ -100,9 +100,9 @@ Result<Sequence> TopicReader::start_of_last(Fiber& fiber, PartitionKey key, std:
         if (count == 0 || !view_.may_have_gaps()) return start;
         count = 0;
         for (Sequence next = start; next < end && scanned_bytes < LAST_SCAN_BYTES_MAX;) {
-            const Result<RecordBatch> batch =
+            const Result<StoredRecords> batch =
                 read_records(fiber, key.topic_id, {key.partition, next},
-                             sequence_distance(next, end), READ_STEP_BYTES);
+                             sequence_distance(next, end), READ_STEP_BYTES, Visibility::COMMITTED);
             if (batch.is(ErrorCode::OUT_OF_RANGE)) break;
             if (!batch.ok()) return batch.error();
             for (const Record& record : batch->records) {
@@ -163,16 +163,21 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
     const std::size_t count_before = result.count();
     MORTAR_ASSERT(count_before < count_max);
     std::size_t gaps_in_a_row = 0;
-    while (position.sequence <= MORTAR_TRY(view_.range_at(request.topic_id, position)).last) {
-        const Result<Messages> read =
-            read_messages(fiber, request.topic_id, position, count_max - result.count(),
-                          std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES));
-        const bool is_blocked =
-            read.ok() ? read->is_gap() && !request.passes_gaps : is_about_message(read.error());
+    while (true) {
+        const Sequence from = position.sequence;
+        const Sequence stable = MORTAR_TRY(view_.range_at(request.topic_id, position)).stable;
+        if (from > stable) return true;
+        const Result<Messages> read = read_messages(
+            fiber, request.topic_id, position, stable,
+            std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES), {count_max - result.count()});
+        const bool is_blocked = read.ok() ? read->gap_end() > from && !request.passes_gaps
+                                          : is_about_message(read.error());
         if (is_blocked && result.count() > count_before) return true;
         if (!read.ok()) return read.error();
-        if (is_blocked) return impassable_gap(position, read->next);
+        if (is_blocked) return impassable_gap(position, read->gap_end());
         for (const Record& record : read->records) {
+            if (record.sequence > position.sequence && !request.passes_gaps) return true;
+            position.sequence = record.sequence;
             const ReadMessage message = to_read_message(position.partition, record);
             const std::size_t bytes = result.size_with(message);
             if (result.count() > 0 && bytes > bytes_max) return false;
@@ -180,21 +185,23 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
             position.sequence = record.sequence.next();
             if (result.count() == count_max || bytes >= bytes_max) return false;
         }
+        if (read->next > position.sequence && !request.passes_gaps) return true;
         position.sequence = read->next;
         gaps_in_a_row = read->is_gap() ? gaps_in_a_row + 1 : 0;
         if (gaps_in_a_row == READ_GAPS_IN_A_ROW_MAX) return false;
         env_.scheduler.yield(fiber);
     }
-    return true;
 }
 
-Result<RecordBatch> TopicReader::read_records(Fiber& fiber, TopicId topic_id,
-                                              const ReadPosition& from, std::uint64_t count_max,
-                                              std::uint64_t bytes_max) {
+Result<StoredRecords> TopicReader::read_records(Fiber& fiber, TopicId topic_id,
+                                                const ReadPosition& from, std::uint64_t count_max,
+                                                std::uint64_t bytes_max, Visibility visibility) {
     const TopicView::Range range = MORTAR_TRY(view_.range_at(topic_id, from));
     if (from.sequence > range.last) return unreadable(topic_id, from);
     const Sequence through = last_wanted(range, from.sequence, count_max);
-    Result<RecordBatch> batch = range.partition->read(fiber, from.sequence, through, bytes_max);
+    Result<StoredRecords> batch =
+        messages_.stored().read(fiber, {topic_id, from.partition}, from.sequence, through,
+                                bytes_max, {.visibility = visibility});
     if (batch.ok()) {
         MORTAR_ASSERT(!batch->records.empty() && batch->records.front().covers(from.sequence));
         MORTAR_ASSERT(batch->records.back().sequence <= through);
@@ -204,15 +211,12 @@ Result<RecordBatch> TopicReader::read_records(Fiber& fiber, TopicId topic_id,
 }
 
 Result<Messages> TopicReader::read_messages(Fiber& fiber, TopicId topic_id,
-                                            const ReadPosition& from, std::uint64_t count_max,
-                                            std::uint64_t bytes_max) {
-    const TopicView::Range range = MORTAR_TRY(view_.range_at(topic_id, from));
-    if (from.sequence > range.last) return unreadable(topic_id, from);
-    const PartitionKey key{topic_id, from.partition};
-    const Sequence through = last_wanted(range, from.sequence, count_max);
-    Result<Messages> read = messages_.read(fiber, key, from.sequence, through, bytes_max);
-    if (read.ok() && read->is_gap() && read->next > through && through < range.last)
-        read = messages_.read(fiber, key, from.sequence, range.last, bytes_max);
+                                            const ReadPosition& from, Sequence through,
+                                            std::uint64_t bytes_max, const ReadFilter& filter) {
+    if (through > MORTAR_TRY(view_.range_at(topic_id, from)).last)
+        return unreadable(topic_id, from);
+    Result<Messages> read = messages_.read(fiber, {topic_id, from.partition}, from.sequence,
+                                           through, bytes_max, filter);
     if (read.ok() || read.is(ErrorCode::CANCELLED) || is_about_message(read.error())) return read;
     return unreadable(topic_id, from);
 }
@@ -221,8 +225,11 @@ Result<Messages> TopicReader::read_messages(Fiber& fiber, TopicId topic_id,
 Error TopicReader::unreadable(TopicId topic_id, const ReadPosition& from) const {
     const Result<TopicView::Range> range = view_.range_at(topic_id, from);
     if (!range.ok()) return range.error();
-    return make_error(ErrorCode::QUORUM_LOST, "partition " + log_name({topic_id, from.partition}) +
-                                                  " cannot be read at present: retry");
+    const PartitionKey key{topic_id, from.partition};
+    const Partition* companion = messages_.stored().companion_at(key, from.sequence);
+    if (companion != nullptr && companion->is_lost(view_.has_peers())) return offline_error(key);
+    return make_error(ErrorCode::QUORUM_LOST,
+                      "partition " + log_name(key) + " cannot be read at present: retry");
 }
 
 }  // namespace mortar

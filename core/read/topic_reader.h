@@ -1,4 +1,5 @@
 // TopicReader finds and reads a topic's messages without a group, for any protocol. It changes nothing.
+// `locate` and `read` see only committed transactions, so their partitions end at the stable position.
 // Errors:   those of TopicView and of check_lease; QUORUM_LOST if the disk cannot be read; OVERSIZED_MESSAGE and
 //           INTERNAL as in MessageReader; UPGRADE_REQUIRED at a gap that the client cannot pass.
 // Suspends: all.
@@ -74,13 +75,18 @@ class TopicReader {
     // if its partition has added nothing.
     Result<std::vector<ReadPosition>> read(Fiber& fiber, const ReadRequest& request,
                                            MessageSink& result);
-    // At least one record, whole and as stored: the first covers `from`, which must be in the partition's range, and may begin
-    // before that range. count_max counts sequences.
-    Result<RecordBatch> read_records(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
-                                     std::uint64_t count_max, std::uint64_t bytes_max);
-    // The same as MessageReader::read gives them. count_max does not shorten a gap.
+    // As StoredReader::read, from a position in the partition's range. The first record may begin before that range.
+    // count_max counts sequences.
+    Result<StoredRecords> read_records(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
+                                       std::uint64_t count_max, std::uint64_t bytes_max,
+                                       Visibility visibility = Visibility::STORED);
+    // As MessageReader::read.
     Result<Messages> read_messages(Fiber& fiber, TopicId topic_id, const ReadPosition& from,
-                                   std::uint64_t count_max, std::uint64_t bytes_max);
+                                   Sequence through, std::uint64_t bytes_max,
+                                   const ReadFilter& filter);
+    std::uint64_t pass_of(PartitionKey key, Sequence sequence) const {
+        return messages_.stored().pass_of(key, sequence);
+    }
 
     const TopicView& view() const { return view_; }
     MessageReader& messages() { return messages_; }

@@ -31,7 +31,10 @@ Result<TopicView::Range> TopicView::range_of(PartitionKey key) const {
                           "partition " + log_name(key) + " is being opened or repaired: retry");
     }
     const Sequence trimmed = topic->retention.trimmed_through(key.partition.value);
-    return Range{partition, trimmed.next(), std::max(partition->readable_seq(), trimmed)};
+    // Only what was committed is trimmed or compacted, although a new leader may not know that yet.
+    const Sequence known = topic->log_trimmed_through(key.partition.value);
+    return Range{partition, trimmed.next(), std::max(partition->readable_seq(), known),
+                 std::max(partition->stable_seq(), known)};
 }
 
 Result<TopicView::Range> TopicView::range_at(TopicId topic_id, const ReadPosition& position) const {

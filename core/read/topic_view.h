@@ -25,6 +25,7 @@ class TopicView {
         Partition* partition = nullptr;
         Sequence first;  // last + 1 if there is no message
         Sequence last;
+        Sequence stable;  // at most `last`; every transaction up to it has ended
     };
 
     TopicView(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
@@ -32,6 +33,7 @@ class TopicView {
         : clock_(clock), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
 
     bool may_have_gaps() const { return metadata_.catalog().features().stored_batches; }
+    bool has_peers() const { return has_peers_; }
     Result<const Topic*> find(TopicId topic_id) const;
     Result<Range> range_of(PartitionKey key) const;
     // The position must be a message of the range, or follow its last one.

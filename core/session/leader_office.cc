@@ -67,7 +67,8 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
 }
 
 void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
-    messages_ = std::make_unique<MessageReader>(env_, partitions_, options_.message_cache_bytes);
+    messages_ =
+        std::make_unique<MessageReader>(env_, metadata_, partitions_, options_.message_cache_bytes);
     DeliveryOptions delivery = options_.delivery;
     delivery.leader_epoch = leader_epoch;
     delivery.wait_carried_out = [this](Fiber& own, MutationId mutation_id) {

@@ -9,6 +9,9 @@
 
 namespace mortar::kafka {
 
+// An isolation level. Any other is taken for read_committed.
+inline constexpr std::int8_t READ_UNCOMMITTED = 0;
+
 // The versions of a message that have a field.
 struct Versions {
     static constexpr std::int16_t BY_TYPE = -1;  // only a std::optional can be null

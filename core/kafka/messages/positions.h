@@ -22,10 +22,11 @@ struct Position {
 
 struct ListOffsetsRequest {
     std::vector<TopicOf<PartitionAt>> topics;
+    std::int8_t isolation_level = READ_UNCOMMITTED;
 
     void fields(auto& f) {
         f.ignored("ReplicaId", std::int32_t{-1});
-        f.ignored("IsolationLevel", std::int8_t{0}, since(2));
+        f("IsolationLevel", isolation_level, since(2));
         f.array("Topics", topics, [&](auto& topic) {
             f("Name", topic.name);
             f.array("Partitions", topic.partitions, [&](auto& partition) {

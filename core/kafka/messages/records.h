@@ -140,13 +140,14 @@ struct FetchRequest {
     std::int32_t session_epoch = -1;
     std::vector<TopicOf<Partition>> topics;
     std::vector<TopicOf<std::int32_t>> forgotten;
+    std::int8_t isolation_level = READ_UNCOMMITTED;
 
     void fields(auto& f) {
         f.ignored("ReplicaId", std::int32_t{-1}, until(14));
         f("MaxWaitMs", wait_ms_max);
         f("MinBytes", bytes_min);
         f("MaxBytes", bytes_max);
-        f.ignored("IsolationLevel", std::int8_t{0});  // without transactions both read the same
+        f("IsolationLevel", isolation_level);
         f("SessionId", session_id, since(7));
         f("SessionEpoch", session_epoch, since(7));
         f.array("Topics", topics, [&](auto& topic) {

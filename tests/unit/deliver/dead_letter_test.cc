@@ -122,7 +122,7 @@ struct LetterWorld : FakeWorld {
     std::optional<ErrorCode> append_error;  // what the term says of every log
     std::vector<PartitionKey> overdue;      // what the term was told
     std::uint64_t producer_seq = 0;
-    MessageReader messages{env, table};
+    MessageReader messages{env, metadata, table};
     DeadLetterWriter writer{env, table, messages, admission, term()};
 };
 
@@ -394,7 +394,7 @@ class CrashWorld {
         admission_.emplace(env_, metadata_, *table_, false);
         Publisher::Term term;
         term.leader_epoch = LeaderEpoch(life_);
-        writer_.emplace(env_, *table_, messages_.emplace(env_, *table_), *admission_,
+        writer_.emplace(env_, *table_, messages_.emplace(env_, metadata_, *table_), *admission_,
                         std::move(term));
     }
     void stop() {

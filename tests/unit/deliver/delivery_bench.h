@@ -275,7 +275,7 @@ class DeliveryBench : public LoneStore {
             if (!refuses_append || !refuses_append(log.key())) return {};
             return make_error(ErrorCode::QUORUM_LOST, "no majority");
         };
-        messages_ = std::make_unique<MessageReader>(env(), table());
+        messages_ = std::make_unique<MessageReader>(env(), metadata(), table());
         delivery_ = std::make_unique<DeliveryService>(env(), metadata(), table(), *messages_,
                                                       *admission_, std::move(term), options);
         keeper().set_delivery(delivery_.get());

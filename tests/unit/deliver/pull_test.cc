@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "core/batch/marker.h"
 #include "tests/unit/deliver/client.h"
 
 namespace mortar::pull_test {
@@ -399,6 +400,36 @@ TEST(Delivery, a_read_that_fails_is_tried_again_without_a_new_commit) {
     for (const Message& message : client.messages())
         got.insert(message.value);
     EXPECT_EQ(got, (std::set<std::string>{"a", "b"}));
+}
+
+TEST(Delivery, a_group_without_members_reads_only_for_gaps_and_tries_again) {
+    for (const bool has_gap : {false, true}) {
+        DeliveryBench bench;
+        for (std::uint16_t format = 2; format <= STORAGE_FORMAT_MAX; ++format)
+            bench.propose(FormatRaised{format});
+        bench.kill();
+        bench.run([&](Fiber&) {
+            const ByteVector marker = encode_marker({ProducerId(7)}, bench.leader_epoch(), 0);
+            const Record record{
+                {}, ProducerId(7), {}, 0, bench.leader_epoch(), RecordKind::KAFKA_BATCH,
+                {}, marker};
+            ASSERT_TRUE(!has_gap ||
+                        bench.table().find({TOPIC, PartitionIndex(0)})->append(record).ok());
+        });
+        bench.publish("a");
+        bench.kill();  // the records are on the disk only
+        Reader client(bench, "g");
+        int read_count = 0;
+        bench.disk().faults().fails = [&](const sim::DiskOperation& operation) {
+            return operation.op == sim::DiskOp::READ && operation.path.starts_with("topics/1/") &&
+                   operation.path.ends_with(".seg") && ++read_count <= 2;
+        };
+        client.link.close();
+        bench.run_for(READ_RETRY_DELAY * 3);
+        EXPECT_EQ(read_count > 0, has_gap);
+        EXPECT_EQ(bench.state().skipped, has_gap ? 1U : 0U);
+        bench.disk().faults().fails = nullptr;
+    }
 }
 
 TEST(Delivery, stops_pushing_while_the_outbox_is_full_and_goes_on_later) {

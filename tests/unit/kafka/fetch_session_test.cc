@@ -13,6 +13,7 @@ struct Consumer {
     std::int32_t next_epoch = 0;
     std::int32_t busy = -1;
     std::int64_t end = 0;
+    std::int64_t stable_end = 0;
     Code code = Code::NONE;
 
     // Returns the partitions of the response.
@@ -23,7 +24,8 @@ struct Consumer {
         code = session.begin(request, false);
         if (code != Code::NONE) return {};
         const FetchResponse response = session.finish([this](std::size_t i) {
-            FetchResponse::Partition result{session.entries()[i].wanted.index, Code::NONE, end};
+            FetchResponse::Partition result{session.entries()[i].wanted.index, Code::NONE, end,
+                                            stable_end};
             if (result.index == busy) result.batches.parts.push_back({ByteVector(1)});
             return result;
         });
@@ -45,6 +47,8 @@ TEST(KafkaFetchSession, reports_only_changes_and_moves_served_partitions_back) {
     consumer.busy = 0;
     EXPECT_EQ(consumer.fetch(), Indexes{0});
     consumer.end = 1;
+    EXPECT_EQ(consumer.fetch(), (Indexes{1, 3, 0}));
+    consumer.stable_end = 1;
     EXPECT_EQ(consumer.fetch(), (Indexes{1, 3, 0}));
 }
 

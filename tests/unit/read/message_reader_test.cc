@@ -1,4 +1,5 @@
 #include "core/batch/kafka_message.h"
+#include "core/batch/marker.h"
 #include "core/fiber/group.h"
 #include "tests/unit/read/read_world.h"
 
@@ -18,13 +19,11 @@ class MessageReading : public testing::ReadWorld {
     void expect_written(const Messages& read, Sequence from) {
         auto expected = written.lower_bound(from);
         for (const Record& record : read.records) {
-            ASSERT_TRUE(expected != written.end() && expected->first == from);
-            ASSERT_TRUE(record.sequence == from && record.span == 1);
-            ASSERT_EQ(as_string_view(record.value), value_of(KEY, from));
+            ASSERT_TRUE(expected != written.end() && expected->first == record.sequence);
+            ASSERT_TRUE(record.sequence < read.next && record.span == 1);
+            ASSERT_EQ(as_string_view(record.value), value_of(KEY, record.sequence));
             ASSERT_EQ(highest_event_time_of(record), (expected++)->second.event_unix_ms);
-            from = from.next();
         }
-        ASSERT_TRUE(read.is_gap() || read.next == from);
         ASSERT_TRUE(expected == written.end() || expected->first >= read.next);
     }
 };
@@ -33,15 +32,20 @@ TEST_F(MessageReading, concurrent_readers_get_every_message_whatever_the_limits)
     run([&] {
         Rng rng(1);
         add_mixture(rng, 150);
-        MessageReader small(env, table, 16'384);
+        compact(last(), [&](const Record&) { return rng.below(2) == 0; });
+        add_mixture(rng, 150);
+        MessageReader small(env, metadata, table, 16'384);
         Group readers(env.scheduler);
         for (int i = 0; i < 12; ++i) {
             readers.spawn("reader", [&, source = i % 3 == 0 ? &messages : &small](Fiber& own) {
                 for (Sequence from(1); from <= last() && !HasFailure();) {
                     const Sequence through =
                         rng.below(2) == 0 ? last() : std::min(last(), from.plus(rng.below(9)));
+                    const std::uint64_t count_max = 1U << rng.below(10);
                     const Messages read =
-                        source->read(own, KEY, from, through, 1U << rng.below(15)).value();
+                        source->read(own, KEY, from, through, 1U << rng.below(15), {count_max})
+                            .value();
+                    ASSERT_LE(read.records.size(), count_max);
                     env.scheduler.yield(own);
                     ASSERT_TRUE(from < read.next && read.next <= through.next());
                     expect_written(read, from);
@@ -71,7 +75,7 @@ TEST_F(MessageReading, a_credit_of_one_reads_and_decodes_each_batch_once) {
 TEST_F(MessageReading, a_batch_larger_than_the_cache_is_decoded_once) {
     run([&] {
         add_kafka(dense(4000, 1000), 4000, kafka::Compression::ZSTD);
-        MessageReader small(env, table, 65'536);
+        MessageReader small(env, metadata, table, 65'536);
         for (std::uint64_t i = 1; i <= 4000; ++i) {
             read_one(small, KEY, i, 1000);
             ASSERT_LE(small.stats().cached_bytes, 65'536U);
@@ -89,7 +93,7 @@ TEST_F(MessageReading, consumers_that_take_turns_share_a_cache_that_their_batche
         for (std::uint16_t p = 0; p < PARTITIONS; ++p)
             add_kafka(dense(400, 100), 400, kafka::Compression::LZ4,
                       {KEY.topic_id, PartitionIndex(p)});
-        MessageReader small(env, table, BUDGET);
+        MessageReader small(env, metadata, table, BUDGET);
         for (std::uint64_t i = 1; i <= 400; ++i) {
             for (std::uint16_t p = 0; p < PARTITIONS; ++p)
                 read_one(small, {KEY.topic_id, PartitionIndex(p)}, i, 100);
@@ -105,7 +109,7 @@ TEST_F(MessageReading, a_fast_consumer_does_not_displace_a_slow_one) {
     run([&] {
         for (int i = 0; i < 100; ++i)
             add_kafka(dense(50), 50);
-        MessageReader small(env, table, 65'536);
+        MessageReader small(env, metadata, table, 65'536);
         read_one(small, KEY, 1);
         for (Sequence from(51); from <= last();)
             from = small.read(*fiber, KEY, from, last(), 10'000)->next;
@@ -165,6 +169,73 @@ TEST_F(MessageReading, nothing_of_a_replaced_or_removed_log_is_served) {
         EXPECT_EQ(messages.stats().decode_count, 3U);
         table.retire_topic(KEY.topic_id);
         EXPECT_FALSE(messages.read(*fiber, KEY, Sequence(3), Sequence(3), 1).ok());
+    });
+}
+
+TEST_F(MessageReading, holes_cost_no_reads) {
+    run([&] {
+        for (int i = 0; i < 400; ++i)
+            add_native(1);
+        compact(last(), [](const Record& each) { return each.sequence.value % 2 == 0; });
+        const CompanionReader& chunks = messages.stored().companions();
+        for (Sequence from(1); from <= last();) {
+            const Messages read = messages.read(*fiber, KEY, from, last(), 1, {1}).value();
+            expect_written(read, from);
+            from = read.next;
+        }
+        EXPECT_LE(messages.stats().log_read_count, 200 + last(COMPANION).value);
+        EXPECT_EQ(chunks.log_read_count(), last(COMPANION).value + 1);
+        MessageReader cold(env, metadata, table);
+        read_one(cold, KEY, 300);
+        EXPECT_LE(cold.stored().companions().log_read_count(), 8U);
+        EXPECT_GT(cold.read(*fiber, KEY, Sequence(1), last(), SIZE_MAX)->records.size(), 100U);
+    });
+}
+
+TEST_F(MessageReading, nothing_that_compaction_removed_is_served_from_a_cache) {
+    run([&] {
+        for (int i = 0; i < 4; ++i)
+            add_kafka(dense(10), 10);
+        for (const Sequence first : {Sequence(1), Sequence(11), Sequence(21)}) {
+            read_one(messages, KEY, first.value);
+            compact(last(), [&](const Record& each) { return each.sequence > first; });
+            EXPECT_EQ(messages.read(*fiber, KEY, first.next(), last(), 1)->gap_end(),
+                      first.plus(10));
+        }
+    });
+}
+
+TEST_F(MessageReading, a_missing_chunk_is_an_error_and_no_gap) {
+    run([&] {
+        add_native(1);
+        compact(last(), [](const Record&) { return true; });
+        add_native(1);
+        compaction.cursor = compaction.log_through = compaction.pass_end = last();
+        for (int i = 0; i < 2; ++i) {
+            apply(CompactionAdvanced{{{KEY, compaction}}});
+            EXPECT_TRUE(messages.read(*fiber, KEY, last(), last(), 1).is(ErrorCode::QUORUM_LOST));
+            compaction.pass_last = compaction.pass_last.next();
+        }
+    });
+}
+
+TEST_F(MessageReading, only_who_asks_for_them_gets_aborted_or_undecided_messages) {
+    run([&] {
+        transaction = ProducerId(7);
+        for (const bool is_commit : {false, true}) {
+            add_kafka(dense(5), 5);
+            const Sequence first(last().value - 4);
+            const auto read = [&](Visibility visibility) {
+                return messages.read(*fiber, KEY, first, last(), 9999, {9, visibility});
+            };
+            EXPECT_EQ(read(Visibility::UNCOMMITTED)->records.size(), 5U);
+            EXPECT_FALSE(read(Visibility::COMMITTED).ok());
+            append(RecordKind::KAFKA_BATCH, 1,
+                   encode_marker({transaction, 0, is_commit}, leader_epoch, now_unix_ms));
+            const Messages committed = read(Visibility::COMMITTED).value();
+            EXPECT_EQ(committed.records.size(), is_commit ? 5U : 0U);
+            EXPECT_EQ(committed.next, last().next());
+        }
     });
 }
 

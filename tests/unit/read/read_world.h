@@ -16,6 +16,7 @@ namespace mortar::testing {
 class ReadWorld : public ::testing::Test {
   protected:
     static constexpr PartitionKey KEY{TopicId(1), PartitionIndex(0)};
+    static constexpr PartitionKey COMPANION{TopicId(3), PartitionIndex(0)};
     struct Crafted {
         std::uint32_t delta = 0;
         std::int64_t event_unix_ms = 0;
@@ -66,6 +67,11 @@ class ReadWorld : public ::testing::Test {
             append_latest_event_time(extensions, latest);
         latest = std::max(latest, latest_event_time_of(record));
         record.extensions = extensions;
+        record.producer_id = transaction;
+        if (transaction != ProducerId(0)) record.producer_seq = ProducerSeq(last().next().value);
+        commit(key, record);
+    }
+    void commit(PartitionKey key, const Record& record) {
         Partition& partition = *table.find(key);
         const Sequence appended = partition.append(record).value();
         while (partition.readable_seq() < appended)
@@ -87,6 +93,7 @@ class ReadWorld : public ::testing::Test {
                               .last_offset_delta = span - 1,
                               .first_timestamp = 0,
                               .count = static_cast<std::uint32_t>(crafted.size())};
+        if (transaction != ProducerId(0)) head.other_attributes = kafka::BatchHead::TRANSACTIONAL;
         ByteVector plain;
         for (const Crafted& each : crafted) {
             const Sequence sequence = last(key).plus(1 + each.delta);
@@ -129,6 +136,40 @@ class ReadWorld : public ::testing::Test {
         }
     }
 
+    // Begins a pass, and takes it as far as `cursor`, the end of a record. It keeps or drops whole records.
+    void compact(Sequence cursor, const std::function<bool(const Record&)>& keeps) {
+        if (compaction.pass++ == 0) {
+            apply(TopicCreated{companion_name(KEY.topic_id), 1});
+            ASSERT_TRUE(
+                table.open_topic(*fiber, *metadata.state.find_topic(COMPANION.topic_id)).ok());
+        }
+        compaction.pass_after = last(COMPANION);
+        StoredReader source(metadata, table, 0);
+        for (Sequence next(1); next <= cursor;) {
+            const StoredRecords read = source.read(*fiber, KEY, next, cursor, 9999, {8}).value();
+            ChunkHead head{compaction.pass, next, next, read.records.front().leader_epoch, last()};
+            ChunkWriter writer(next);
+            for (const Record& record : read.records) {
+                if (record.leader_epoch != head.leader_epoch) break;
+                head.last = std::min(cursor, record.last());
+                if (message_count_of(record).value() > 0 && keeps(record)) {
+                    writer.add(record);
+                } else {
+                    written.erase(written.lower_bound(record.sequence),
+                                  written.upper_bound(head.last));
+                }
+            }
+            Record chunk = writer.finish(head).value();
+            chunk.leader_epoch = leader_epoch;
+            commit(COMPANION, chunk);
+            next = head.last.next();
+        }
+        compaction.cursor = cursor;
+        compaction.pass_end = compaction.log_through = std::max(compaction.log_through, cursor);
+        compaction.pass_last = last(COMPANION);
+        apply(CompactionAdvanced{{{KEY, compaction}}});
+    }
+
     sim::HeapStackPool stacks;
     sim::SimWorld world{1, stacks};
     sim::SimNode& node = world.add_node("n");
@@ -136,7 +177,7 @@ class ReadWorld : public ::testing::Test {
     FakeMetadata metadata;
     SoleNode sole_node;
     PartitionTable table{env, block_options()};
-    MessageReader messages{env, table};
+    MessageReader messages{env, metadata, table};
     TopicView view{env.clock, metadata, table, false};
     // A search by time checks the lease once for each step that it scans.
     std::uint64_t lease_check_count = 0;
@@ -147,6 +188,8 @@ class ReadWorld : public ::testing::Test {
     Fiber* fiber = nullptr;
     LeaderEpoch leader_epoch{1};
     std::uint64_t now_unix_ms = 1000;
+    ProducerId transaction;  // if set, Kafka batches are part of its transaction
+    PartitionCompaction compaction;
     struct Times {
         std::int64_t event_unix_ms = 0;
         std::uint64_t stored_unix_ms = 0;

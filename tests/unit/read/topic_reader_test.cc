@@ -45,7 +45,13 @@ class TopicReading : public testing::ReadWorld {
 TEST_F(TopicReading, searches_are_exact_wherever_the_partition_starts) {
     run([&] {
         Rng rng(2);
-        add_mixture(rng, 120);
+        add_mixture(rng, 60);
+        const auto keeps = [&](const Record&) { return rng.below(3) > 0; };
+        const Sequence cursor = last();
+        add_mixture(rng, 60);
+        compact(last(), keeps);
+        compact(cursor, keeps);
+        add_mixture(rng, 60);
         while (!written.empty()) {
             if (rng.below(4) == 0) table.find(KEY)->event_times() = {};
             const std::uint64_t time = written.begin()->second.stored_unix_ms + rng.below(300);
@@ -100,6 +106,7 @@ TEST_F(TopicReading, only_a_client_that_knows_gaps_passes_them) {
         EXPECT_EQ(refusal.code, ErrorCode::UPGRADE_REQUIRED);
         EXPECT_TRUE(refusal.detail.ends_with(std::to_string(WIDE + 3))) << refusal.detail;
         EXPECT_EQ(read_from(1, true).value(), Sequence(WIDE + 4));
+        EXPECT_EQ(read_from(WIDE + 3, false).value(), Sequence(WIDE + 5));
         EXPECT_EQ(read_from(WIDE + 5, true).value(), last().next());
     });
 }

@@ -29,14 +29,15 @@ struct RetentionHold {
         BACKUP = 4,       // a running backup has yet to copy them
         READER = 5,       // a client without a group is reading them
         SKIPPED = 6,      // every group started after them, so none has settled them
+        TRANSACTION = 7,  // a Kafka transaction is open
     };
     Kind kind = Kind::NONE;
     std::string group = {};  // of the first three kinds; empty if the viewer may not see it
 
     // As /stats and the command line's JSON show the kind.
     std::string_view reason() const {
-        constexpr std::string_view NAMES[] = {"",       "unsettled", "parked", "dead_letter",
-                                              "backup", "reader",    "skipped"};
+        constexpr std::string_view NAMES[] = {"",       "unsettled", "parked",  "dead_letter",
+                                              "backup", "reader",    "skipped", "transaction"};
         const auto index = static_cast<std::size_t>(kind);
         return index < std::size(NAMES) ? NAMES[index] : "unknown";
     }

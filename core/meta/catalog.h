@@ -79,6 +79,9 @@ struct Topic {
     Sequence log_trimmed_through(std::size_t partition) const {
         return std::max(retention.trimmed_through(partition), compaction.log_through(partition));
     }
+    bool has_log_trims() const {
+        return !retention.trimmed.empty() || !compaction.partitions.empty();
+    }
     bool operator==(const Topic&) const = default;
 };
 
@@ -257,6 +260,8 @@ class Catalog {
     const Topic* find_topic(std::string_view name) const;  // twins by their own name too
     const Topic* find_topic(TopicId topic_id) const;
     const Topic* topic_after(TopicId topic_id) const;  // null after the last one
+    // The topic under which a log is shown and limited: a companion's source while that exists, or else the topic itself.
+    const Topic& owner_of(const Topic& topic) const;
     const ConsumerGroup* find_group(std::string_view name) const;
     const ConsumerGroup* find_group(GroupId group_id) const;
     const ConsumerGroup* group_after(GroupId group_id) const;  // null after the last one

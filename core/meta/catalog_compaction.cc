@@ -28,6 +28,10 @@ Result<void> Catalog::check(const CompactionAdvanced& body) const {
             step.companion_trimmed > step.state.pass_after)
             return make_error(ErrorCode::INVALID_ARGUMENT,
                               "the compaction step does not follow the one before it");
+        if (step.state.pass_last > source->compaction.of(index).pass_last &&
+            step.state.pass_last <= companion->retention.trimmed_through(index) &&
+            step.state.log_through > source->retention.trimmed_through(index))
+            return make_error(ErrorCode::INVALID_ARGUMENT, "the step's chunks were given up");
     }
     return {};
 }
@@ -51,6 +55,11 @@ void Catalog::take(const Mutation&, const CompactionAdvanced& body) {
         std::uint64_t& clock_ms = source->second.compaction.clock_ms;
         clock_ms = std::max(clock_ms, tick.clock_ms);
     }
+}
+
+const Topic& Catalog::owner_of(const Topic& topic) const {
+    const Topic* source = topic.is_companion() ? find_topic(topic.companion_of) : nullptr;
+    return source == nullptr ? topic : *source;
 }
 
 void Catalog::link_companion(Topic& topic) {

@@ -285,12 +285,15 @@ void Catalog::leave_id_gap(std::uint32_t range) {
 void Catalog::lower_to_format_3() {
     static_assert(STORAGE_FORMAT_MAX == 4, "drop what the new format adds");
     MORTAR_ASSERT(format_ > 3);
+    MORTAR_ASSERT(companion_count_ == 0);
     format_ = 3;
     users_ = {};
     acls_ = {};
     id_gap_range_ = 0;
-    for (auto& [topic_id, topic] : topics_)
+    for (auto& [topic_id, topic] : topics_) {
         topic.settings.clear();
+        topic.cleanup = {};
+    }
 }
 
 std::optional<GroupId> Catalog::next_group_id() const {

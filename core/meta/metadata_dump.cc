@@ -59,6 +59,18 @@ struct Describe {
         std::ranges::transform(body.acls, acls.begin(), &Acl::to_string);
         return (body.is_removal ? "removed=" : "added=") + list_of(acls);
     }
+    std::string operator()(const CompactionAdvanced& body) const {
+        std::string text = "steps=" + std::to_string(body.steps.size());
+        for (const auto& [source, state, companion_trimmed] : body.steps) {
+            text += " [topic_id=" + std::to_string(source.topic_id.value) +
+                    " partition=" + std::to_string(source.partition.value) +
+                    " pass=" + std::to_string(state.pass) +
+                    " cursor=" + std::to_string(state.cursor.value) +
+                    " log_through=" + std::to_string(state.log_through.value) +
+                    " companion_trimmed=" + std::to_string(companion_trimmed.value) + "]";
+        }
+        return text;
+    }
     std::string operator()(const BackupStarted& body) const {
         return "backup_id=" + std::to_string(body.backup_id);
     }

@@ -29,6 +29,8 @@ bool changes_only_members(const MutationBody& body, GroupId group_id) {
 bool makes_room(const MutationBody& body) {
     if (const auto* acls = std::get_if<AclsChanged>(&body)) return acls->only_restricts();
     if (const auto* user = std::get_if<CredentialChanged>(&body)) return !user->credential;
+    if (const auto* topic = std::get_if<TopicCreated>(&body))
+        return source_of_companion(topic->name).has_value();
     return std::holds_alternative<TopicDeleted>(body) ||
            std::holds_alternative<GroupDeleted>(body) || std::holds_alternative<GroupMoved>(body) ||
            std::holds_alternative<MembersLeft>(body) ||
@@ -40,6 +42,7 @@ bool makes_room(const MutationBody& body) {
            std::holds_alternative<TopicConfigured>(body) ||
            std::holds_alternative<TopicTrimmed>(body) ||
            std::holds_alternative<RetentionAdvanced>(body) ||
+           std::holds_alternative<CompactionAdvanced>(body) ||
            std::holds_alternative<TokenRevoked>(body) ||
            std::holds_alternative<BackupStarted>(body) || std::holds_alternative<BackupEnded>(body);
 }

@@ -96,8 +96,13 @@ Result<std::size_t> ArrivalStore::save(Fiber& fiber) {
         Partition* partition = partitions_.find(key);
         if (partition == nullptr || key.topic_id == LEDGER_TOPIC) continue;
         const LogEnd end = partition->log().end();
-        const std::vector<Arrivals::Mark> marks =
-            partition->arrivals().marks(partition->trimmed().last, end.last);
+        // Compacted messages have left the log, but an age limit may still be set for them.
+        const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
+        const bool is_compacted = topic != nullptr && topic->compaction.companion != TopicId(0);
+        const std::vector<Arrivals::Mark> marks = partition->arrivals().marks(
+            is_compacted ? topic->retention.trimmed_through(key.partition.value)
+                         : partition->trimmed().last,
+            end.last);
         if (marks.empty()) continue;
         write_log_key(writer, key);
         writer.id(end.last);

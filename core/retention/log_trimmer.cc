@@ -17,6 +17,8 @@ constexpr std::uint64_t SEGMENTS_PER_SIZE_LIMIT = 8;
 constexpr std::uint64_t SMALL_SEGMENT_BYTES = 64u << 10;
 // The header takes a whole block, and so does a batch. With less room, each record would get a file of its own.
 constexpr std::uint64_t LIMITED_SEGMENT_BYTES_MIN = 4 * BLOCK_BYTES;
+// A pass frees its sources by whole segments as it goes, so they bound the extra space that it needs.
+constexpr std::uint64_t COMPACTED_SEGMENT_BYTES = 16U << 20;
 // A trim costs several syncs. After one that freed less than this, a log without a size limit waits for some intervals.
 constexpr std::uint64_t WORTHWHILE_TRIM_BYTES = 1u << 20;
 constexpr std::int64_t PAUSE_INTERVALS = 5;
@@ -33,14 +35,22 @@ std::uint64_t small_segment_bytes(const PartitionLog& log) {
     return std::min(SMALL_SEGMENT_BYTES, log.segment_max_bytes() / 4);
 }
 
+bool needs_visits(const Topic& topic) {
+    return topic.retention != TopicRetention{} || topic.has_log_trims() || topic.cleanup.compacts ||
+           topic.is_companion();
+}
+
 }  // namespace
 
 std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log) {
     const std::uint64_t max_bytes = topic.retention.policy.max_bytes;
-    if (max_bytes == 0) return log.segment_max_bytes();
+    const std::uint64_t largest = topic.cleanup.compacts
+                                      ? std::min(log.segment_max_bytes(), COMPACTED_SEGMENT_BYTES)
+                                      : log.segment_max_bytes();
+    if (max_bytes == 0) return largest;
     const std::uint64_t share = max_bytes / topic.partition_count / SEGMENTS_PER_SIZE_LIMIT;
     return std::min(std::max({share, small_segment_bytes(log), LIMITED_SEGMENT_BYTES_MIN}),
-                    log.segment_max_bytes());
+                    largest);
 }
 
 namespace {
@@ -52,14 +62,12 @@ Result<Sequence> last_record_end(Fiber& fiber, PartitionLog& log, Sequence throu
 }
 
 // Each segment costs the same syncs, so a node that falls behind catches up by making larger ones.
-std::uint64_t next_segment_bytes(const Topic& topic, std::size_t partition,
-                                 const PartitionLog& log) {
+std::uint64_t next_segment_bytes(const Topic& topic, Sequence trimmed, const PartitionLog& log) {
     const std::uint64_t usual = limited_segment_bytes(topic, log);
     if (usual >= WORTHWHILE_TRIM_BYTES || usual == log.segment_max_bytes()) return usual;
     std::uint64_t overdue = 0;
     for (const SegmentExtent& segment : log.extents()) {
-        if (segment.last <= topic.retention.trimmed_through(partition))
-            overdue += segment.size_bytes;
+        if (segment.last <= trimmed) overdue += segment.size_bytes;
     }
     return std::clamp(overdue, usual, WORTHWHILE_TRIM_BYTES);
 }
@@ -98,13 +106,20 @@ void LogTrimmer::on_applied(const Mutation& mutation) {
     } else if (const auto* batch = std::get_if<RetentionAdvanced>(&mutation.body)) {
         for (const TopicTrimmed& step : batch->trimmed)
             agenda_.add(step.topic_id);
+    } else if (const auto* compaction = std::get_if<CompactionAdvanced>(&mutation.body)) {
+        for (const CompactionStep& step : compaction->steps) {
+            const Topic* topic = metadata_.catalog().find_topic(step.source.topic_id);
+            if (topic == nullptr) continue;
+            agenda_.add(topic->topic_id);
+            agenda_.add(topic->compaction.companion);
+        }
     } else if (const auto* set = std::get_if<RetentionSet>(&mutation.body)) {
         agenda_.add(set->topic_id);
     } else if (const auto* configured = std::get_if<TopicConfigured>(&mutation.body)) {
         agenda_.add(configured->topic_id);
     } else if (const auto* created = std::get_if<TopicCreated>(&mutation.body)) {
         const Topic* topic = metadata_.catalog().find_topic(created->name);
-        if (topic != nullptr && !created->policy.keeps_everything()) agenda_.add(topic->topic_id);
+        if (topic != nullptr && needs_visits(*topic)) agenda_.add(topic->topic_id);
     } else if (const auto* added = std::get_if<PartitionsAdded>(&mutation.body)) {
         agenda_.add(added->topic_id);
         agenda_.add(added->topic_id.next());
@@ -119,7 +134,7 @@ void LogTrimmer::find_jobs(Fiber& fiber) {
     const MutationId last = metadata_.catalog().last_mutation();
     if (std::exchange(followed_, last) != last) {
         for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
-            if (topic.retention != TopicRetention{}) agenda_.add(topic_id);
+            if (needs_visits(topic)) agenda_.add(topic_id);
         }
     }
     std::optional<PartitionKey> overdue;
@@ -138,7 +153,8 @@ std::optional<PartitionKey> LogTrimmer::visit(Fiber& fiber, TopicId topic_id) {
         sizes_.forget(topic_id);
         return std::nullopt;
     }
-    const TopicRetention& retention = topic->retention;
+    const Topic& owner = metadata_.catalog().owner_of(*topic);
+    const RetentionPolicy& policy = owner.retention.policy;
     const MonoTime now = env_.clock.now();
     std::optional<PartitionKey> overdue;
     std::uint64_t windows_bytes = 0;
@@ -146,21 +162,21 @@ std::optional<PartitionKey> LogTrimmer::visit(Fiber& fiber, TopicId topic_id) {
         const PartitionKey key{topic_id, PartitionIndex(i)};
         Partition* partition = partitions_.find(key);
         if (partition == nullptr) {
-            if (retention != TopicRetention{}) agenda_.add(topic_id);
+            if (needs_visits(*topic)) agenda_.add(topic_id);
             return overdue;
         }
-        partition->log().limit_segments(next_segment_bytes(*topic, i, partition->log()));
+        const Sequence trimmed = topic->log_trimmed_through(i);
+        partition->log().limit_segments(next_segment_bytes(owner, trimmed, partition->log()));
         // Starts keeping them, so that the first trim need not wait.
-        if (!retention.policy.keeps_everything()) partition->committed_windows();
-        if (retention.trimmed.empty()) continue;
-        MORTAR_ASSERT(retention.trimmed.size() == topic->partition_count);
+        if (!policy.keeps_everything() || owner.cleanup.compacts) partition->committed_windows();
+        if (!topic->has_log_trims()) continue;
         std::vector<std::shared_ptr<Progress>>& of_topic = progress_[topic_id];
         if (of_topic.size() == i) of_topic.push_back(std::make_shared<Progress>(context_, key));
         Progress& progress = *of_topic[i];
-        if (!progress.has_job && has_work(*partition, retention.trimmed[i], progress)) {
+        if (!progress.has_job && has_work(*partition, trimmed, progress)) {
             progress.has_job = true;
             progress.overdue_at = std::min(progress.overdue_at, now + SizeWatch::GRACE);
-            jobs_.push_back({key, of_topic[i], retention.policy.max_bytes > 0});
+            jobs_.push_back({key, of_topic[i], policy.max_bytes > 0});
         }
         if (!progress.has_job) progress.trimmer.clear();
         if (!progress.has_job && now >= progress.paused_until) progress.overdue_at = NEVER;
@@ -253,7 +269,7 @@ Result<std::uint64_t> LogTrimmer::trim(Fiber& fiber, const Job& job) {
     PartitionTrimmer& trimmer = progress.trimmer;
     if (trimmer.is_splitting()) return split(fiber, job);
     // The catalog moves on while a job is queued.
-    Sequence through = topic->retention.trimmed_through(job.key.partition.value);
+    Sequence through = topic->log_trimmed_through(job.key.partition.value);
     const bool lacks_space = storable < partition->end().last;
     if (!lacks_space && waits_for_follower(job, *partition->shared_log(), through)) return 0;
     // Only a trim of the whole log needs no room for the records that it removes.
@@ -318,7 +334,8 @@ Result<std::optional<std::uint64_t>> LogTrimmer::weigh_split(Fiber& fiber, const
     const std::vector<SegmentExtent> segments = log->extents();
     if (segments.empty() || segments.front().size_bytes <= small_segment_bytes(*log))
         return NO_SPLIT;
-    const std::uint64_t segment_bytes = limited_segment_bytes(*topic, *log);
+    const std::uint64_t segment_bytes =
+        limited_segment_bytes(metadata_.catalog().owner_of(*topic), *log);
     const std::uint64_t removed = MORTAR_TRY(log->bytes_through(fiber, job.progress->through));
     const std::uint64_t kept = std::max(segments.front().size_bytes, removed) - removed;
     const bool is_at_rest = has_lasted(job.progress->through_since);

@@ -18,7 +18,7 @@
 
 namespace mortar {
 
-// The size of new segments in a partition of this topic.
+// The size of new segments in a partition of this topic, or of its companion.
 std::uint64_t limited_segment_bytes(const Topic& topic, const PartitionLog& log);
 
 class LogTrimmer {

@@ -82,7 +82,10 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         }
         const KafkaGroups::Progress& of_kafka = kafka.empty() ? no_kafka_group : kafka[i];
         const Bound by_kafka{of_kafka.released, HoldKind::UNSETTLED, of_kafka.slowest_group};
-        Bound released = by_groups;
+        // First, so that it gets the blame for the groups that wait at it.
+        Bound released{before_transactions({topic.topic_id, held_partition(i)}, goal),
+                       HoldKind::TRANSACTION};
+        released.lower_to(by_groups);
         if (goal.spares_kafka_groups) released.lower_to(by_kafka);
         // A dead letter that may have been written is looked for before it is written again.
         for (const ConsumerGroup* group : writers)
@@ -111,6 +114,18 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         MORTAR_ASSERT(decision.through[i] <= needed_after);  // T1
     }
     return decision;
+}
+
+Sequence RetentionHolds::before_transactions(PartitionKey key, const RetentionGoal& goal) const {
+    const Partition* partition = goal.passes_transactions ? nullptr : partitions_.find(key);
+    if (partition == nullptr) return ALL_RELEASED;
+    // Its transactions are unknown until it is repaired.
+    const Catalog& catalog = metadata_.catalog();
+    if (partition->is_quarantined() && catalog.features().transactions &&
+        catalog.kafka_offsets_topic() != TopicId(0))
+        return Sequence(0);
+    const Sequence stable = partition->transactions().stable_at(partition->commit_seq());
+    return stable < partition->commit_seq() ? stable : ALL_RELEASED;
 }
 
 Positions RetentionHolds::settled_by_any(const Topic& topic) const {

@@ -25,6 +25,7 @@ struct RetentionGoal {
     bool drops_unsettled = false;
     bool when_settled = false;
     bool spares_kafka_groups = false;  // they hold messages against `through`
+    bool passes_transactions = false;  // otherwise it stops at the stable position
 
     // The group of `dlq replay` has the name of its dead-letter topic. It only records what was replayed, so it holds nothing
     // against a limit or a purge.
@@ -41,10 +42,11 @@ class RetentionHolds {
     };
 
     // A reader holds its position for reader_hold after each request, and at most twice as long.
-    RetentionHolds(const Clock& clock, const MetadataLog& metadata, const GroupStore& store,
-                   const BackupSource& backups, Duration reader_hold)
+    RetentionHolds(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
+                   const GroupStore& store, const BackupSource& backups, Duration reader_hold)
         : clock_(clock),
           metadata_(metadata),
+          partitions_(partitions),
           store_(store),
           backups_(backups),
           reader_hold_(reader_hold) {}
@@ -63,6 +65,8 @@ class RetentionHolds {
     void forget(TopicId topic_id) { readers_.erase(topic_id); }
 
     Decision decide(const Topic& topic, const RetentionGoal& goal) const;
+    // The last sequence before the oldest open transaction that the goal must respect; the highest of all if there is none.
+    Sequence before_transactions(PartitionKey key, const RetentionGoal& goal) const;
     // Every message up to here is removed, or some group has settled it.
     Positions settled_by_any(const Topic& topic) const;
 
@@ -101,6 +105,7 @@ class RetentionHolds {
 
     const Clock& clock_;
     const MetadataLog& metadata_;
+    PartitionTable& partitions_;
     const GroupStore& store_;
     const BackupSource& backups_;
     KafkaGroups* kafka_groups_ = nullptr;

@@ -64,13 +64,23 @@ Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topi
 Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic) const {
     if (topic.retention.policy.max_bytes == 0) return Positions(topic.partition_count);
     std::vector<std::vector<SegmentExtent>> pieces(topic.partition_count);
+    std::optional<Topic> companion;
+    if (const Topic* found = metadata_.catalog().find_topic(topic.compaction.companion))
+        companion = *found;
     std::uint64_t window_bytes = 0;
-    for (std::size_t i = 0; i < pieces.size(); ++i) {
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
         const Partition* partition = partitions_.find(partition_of(topic, i));
         if (partition == nullptr) continue;
-        window_bytes += excess_window_bytes(*partition, topic.retention.trimmed_through(i));
+        window_bytes += excess_window_bytes(*partition, topic.log_trimmed_through(i));
         const std::shared_ptr<PartitionLog> log = partition->shared_log();
+        const Sequence start_after = log->trimmed().last;
         pieces[i] = MORTAR_TRY(log->pieces(fiber, limited_segment_bytes(topic, *log)));
+        if (companion && topic.compaction.log_through(i) > topic.retention.trimmed_through(i)) {
+            drop_replaced_pieces(pieces[i], start_after, topic.compaction.log_through(i));
+            const std::vector<SegmentExtent> compacted =
+                MORTAR_TRY(companions_.pieces(fiber, topic, *companion, i));
+            pieces[i].insert(pieces[i].begin(), compacted.begin(), compacted.end());
+        }
         std::erase_if(pieces[i], [&](const SegmentExtent& piece) {
             return piece.last <= topic.retention.trimmed_through(i);
         });

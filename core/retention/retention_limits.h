@@ -8,14 +8,16 @@
 #include <map>
 #include <optional>
 
+#include "core/retention/companion_retention.h"
 #include "core/retention/retention_holds.h"
 
 namespace mortar {
 
 class RetentionLimits {
   public:
-    RetentionLimits(const Clock& clock, PartitionTable& partitions)
-        : clock_(clock), partitions_(partitions) {}
+    RetentionLimits(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
+                    CompanionRetention& companions)
+        : clock_(clock), metadata_(metadata), partitions_(partitions), companions_(companions) {}
 
     Positions committed_ends(const Topic& topic) const;
     // topic: a copy, because the catalog may change meanwhile.
@@ -33,7 +35,9 @@ class RetentionLimits {
     Result<Positions> beyond_size(Fiber& fiber, const Topic& topic) const;
 
     const Clock& clock_;
+    const MetadataLog& metadata_;
     PartitionTable& partitions_;
+    CompanionRetention& companions_;
     std::map<TopicId, MonoTime> aged_at_;  // time up to here is counted, or given up
 };
 

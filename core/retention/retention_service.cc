@@ -36,8 +36,9 @@ RetentionService::RetentionService(Env& env, MetadataLog& metadata, PartitionTab
       store_(store),
       backups_(backups),
       interval_(interval),
-      limits_(env.clock, partitions),
-      holds_(env.clock, metadata, store, backups, interval * READER_HOLD_INTERVALS),
+      companions_(partitions),
+      limits_(env.clock, metadata, partitions, companions_),
+      holds_(env.clock, metadata, partitions, store, backups, interval * READER_HOLD_INTERVALS),
       agenda_(LEADER_PATROL_COUNT) {}
 
 void RetentionService::start(Group& fibers) {
@@ -49,7 +50,8 @@ void RetentionService::start(Group& fibers) {
 void RetentionService::run(Fiber& fiber) {
     holds_.start();
     for (const auto& [topic_id, topic] : metadata_.catalog().topics()) {
-        if (!topic.retention.policy.keeps_everything()) agenda_.add(topic_id);
+        if (!topic.retention.policy.keeps_everything() || topic.is_companion())
+            agenda_.add(topic_id);
     }
     std::string logged;
     MonoTime next = deadline_after(env_.clock, interval_);
@@ -97,6 +99,12 @@ Result<void> RetentionService::enforce(Fiber& fiber, std::span<const TopicId> to
     for (const TopicId topic_id : topics) {
         if (is_stopped_) return leads_no_more();
         const Topic* found = metadata_.catalog().find_topic(topic_id);
+        if (found != nullptr && found->is_companion()) {
+            if (std::optional<Plan> plan = MORTAR_TRY(visit_companion(fiber, Topic(*found))))
+                plans.push_back(std::move(*plan));
+            env_.scheduler.yield_if_due(fiber);
+            continue;
+        }
         if (found == nullptr || found->retention.policy.keeps_everything()) {
             forget(topic_id);
             continue;
@@ -116,6 +124,18 @@ Result<void> RetentionService::enforce(Fiber& fiber, std::span<const TopicId> to
     return {};
 }
 
+Result<std::optional<RetentionService::Plan>> RetentionService::visit_companion(
+    Fiber& fiber, const Topic& companion) {
+    if (const Topic* source = metadata_.catalog().find_topic(companion.companion_of)) {
+        Positions through = MORTAR_TRY(companions_.removable(fiber, Topic(*source), companion));
+        return std::optional(Plan{companion.topic_id, {std::move(through)}});
+    }
+    forget(companion.topic_id);
+    companions_.forget(companion.topic_id);
+    MORTAR_TRY(commit(fiber, [&] { return MutationBody(TopicDeleted{companion.topic_id}); }));
+    return std::optional<Plan>();
+}
+
 void RetentionService::after_visit(const Plan& plan) {
     using Kind = RetentionHold::Kind;
     const Topic* topic = topic_of(plan);
@@ -130,8 +150,8 @@ void RetentionService::after_visit(const Plan& plan) {
     MORTAR_SOMETIMES(hold.kind == Kind::SKIPPED, "retention: no group has settled a message");
     held_.emplace(plan.topic_id, hold);
     // These end without a ledger event, and so does a delivery that keeps a message from expiring.
-    if (hold.kind == Kind::BACKUP || hold.kind == Kind::READER || plan.goal.drops_unsettled ||
-        hold.group == topic->name)
+    if (hold.kind == Kind::BACKUP || hold.kind == Kind::READER || hold.kind == Kind::TRANSACTION ||
+        plan.goal.drops_unsettled || hold.group == topic->name)
         agenda_.add(plan.topic_id);
 }
 
@@ -161,7 +181,9 @@ Result<PurgeResult> RetentionService::purge(Fiber& fiber, TopicId topic_id, bool
     Positions ends = limits_.committed_ends(*topic);
     for (std::size_t i = 0; i < std::min(ends.size(), through.size()); ++i)
         ends[i] = std::min(ends[i], through[i]);
-    const Plan plan{topic_id, {std::move(ends), drops_unsettled, false, spares_kafka_groups}};
+    const Plan plan{topic_id,
+                    {std::move(ends), drops_unsettled, false, spares_kafka_groups,
+                     kind == PurgeKind::DELETE_RECORDS}};
     const std::uint64_t trimmed_before = trimmed_count(*topic);
     MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
     topic = topic_of(plan);
@@ -182,7 +204,9 @@ Result<RetentionHold> RetentionService::drop_lost(Fiber& fiber, PartitionKey key
                                                   Sequence through) {
     Positions ends(key.partition.value + 1u);
     ends.back() = through;
-    const Plan plan{key.topic_id, {std::move(ends), true, false}};
+    const Plan plan{
+        key.topic_id,
+        {.through = std::move(ends), .drops_unsettled = true, .passes_transactions = true}};
     MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
     const Topic* topic = topic_of(plan);
     return topic == nullptr ? RetentionHold{} : holds_.decide(*topic, plan.goal).hold;
@@ -248,6 +272,11 @@ Result<void> RetentionService::carry_out(Fiber& fiber, std::span<const Plan> pla
         MORTAR_TRY(commit(fiber, [&] { return take_steps(steps); }));
         MORTAR_SOMETIMES(trims, "retention: a trim is committed");
     }
+    for (const Plan& plan : plans) {
+        const Topic* topic = topic_of(plan);
+        if (topic != nullptr && topic->compaction.companion != TopicId(0))
+            agenda_.add(topic->compaction.companion);
+    }
     return {};
 }
 
@@ -285,9 +314,11 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
         const std::shared_ptr<GroupProgress> progress = store_.find(group_id);
         const auto count = static_cast<std::uint16_t>(plan.goal.through.size());
         for (std::uint16_t i = 0; i < count; ++i) {
-            mark = std::max(
-                mark, progress->partition(PartitionIndex(i))
-                          .expire_through(plan.goal.through[i], metadata_.catalog().features()));
+            const Sequence through =
+                std::min(plan.goal.through[i],
+                         holds_.before_transactions({plan.topic_id, PartitionIndex(i)}, plan.goal));
+            mark = std::max(mark, progress->partition(PartitionIndex(i))
+                                      .expire_through(through, metadata_.catalog().features()));
         }
     }
     return mark;

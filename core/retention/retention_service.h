@@ -24,7 +24,7 @@ struct PurgeResult {
     RetentionHold hold = {};
 };
 
-// As in Kafka, DeleteRecords does not wait for Kafka groups.
+// As in Kafka, DeleteRecords does not wait for Kafka groups or transactions.
 enum class PurgeKind : std::uint8_t { NATIVE, DELETE_RECORDS };
 
 class RetentionService {
@@ -58,7 +58,7 @@ class RetentionService {
     struct Plan {
         TopicId topic_id;
         RetentionGoal goal;
-        // That the goal follows from. A purge has none.
+        // That the goal follows from. A purge has none, nor has a companion.
         std::optional<RetentionPolicy> policy = {};
     };
 
@@ -71,6 +71,8 @@ class RetentionService {
     void run(Fiber& fiber);
     Result<void> run_round(Fiber& fiber);
     Result<void> enforce(Fiber& fiber, std::span<const TopicId> topics);
+    // Nothing if the companion has outlived its source, and is deleted.
+    Result<std::optional<Plan>> visit_companion(Fiber& fiber, const Topic& companion);
     void after_visit(const Plan& plan);
     void forget(TopicId topic_id);
     // Null if the topic is gone, or has another policy.
@@ -89,6 +91,7 @@ class RetentionService {
     GroupStore& store_;
     BackupSource& backups_;
     Duration interval_;
+    CompanionRetention companions_;
     RetentionLimits limits_;
     RetentionHolds holds_;
     TopicAgenda agenda_;

@@ -24,7 +24,7 @@ bool exceeds_limit(const Topic& topic, std::uint64_t bytes) {
 MonoTime SizeWatch::check(Fiber& fiber, const Topic& topic, std::uint64_t windows_bytes) {
     const TopicId topic_id = topic.topic_id;
     if (topic.retention.policy.max_bytes == 0 ||
-        !exceeds_limit(topic, windows_bytes + bytes_through(topic_id, ends_of(topic)))) {
+        !exceeds_limit(topic, windows_bytes + bytes_through(ends_of(topic)))) {
         forget(topic_id);
         return NEVER;
     }
@@ -33,7 +33,7 @@ MonoTime SizeWatch::check(Fiber& fiber, const Topic& topic, std::uint64_t window
     const MonoTime due = deadline_after(env_.clock, GRACE);
     const Sample earlier = std::exchange(latest, {due, ends_of(topic)});
     if (!earlier.ends.empty())
-        review(fiber, Topic(topic), bytes_through(topic_id, earlier.ends), windows_bytes);
+        review(fiber, Topic(topic), bytes_through(earlier.ends), windows_bytes);
     return due;
 }
 
@@ -61,8 +61,10 @@ Result<std::uint64_t> SizeWatch::indivisible_bytes(Fiber& fiber, const Topic& to
         if (partition == nullptr || partition->is_closed() || partition->is_quarantined()) continue;
         const std::shared_ptr<PartitionLog> log = partition->shared_log();
         const std::uint64_t usual = limited_segment_bytes(topic, *log);
+        // The limit does not count the piece of each log that is partly replaced.
+        if (topic.compaction.log_through(i) > Sequence(0)) bytes += 2 * usual;
         const std::vector<SegmentExtent> pieces = MORTAR_TRY(log->pieces(fiber, usual));
-        const auto oldest = std::ranges::upper_bound(pieces, topic.retention.trimmed_through(i), {},
+        const auto oldest = std::ranges::upper_bound(pieces, topic.log_trimmed_through(i), {},
                                                      &SegmentExtent::last);
         if (oldest != pieces.end() && oldest->size_bytes > usual)
             bytes += std::min<std::uint64_t>(oldest->size_bytes - usual, RECORD_BYTES_MAX);
@@ -75,21 +77,24 @@ void SizeWatch::forget(TopicId topic_id) {
     exceeded_.erase(topic_id);
 }
 
-std::vector<Sequence> SizeWatch::ends_of(const Topic& topic) const {
-    std::vector<Sequence> ends(topic.partition_count);
-    for (std::uint16_t i = 0; i < topic.partition_count; ++i)
-        ends[i] = partitions_.find({topic.topic_id, PartitionIndex(i)})->log().last_sequence();
+SizeWatch::Ends SizeWatch::ends_of(const Topic& topic) const {
+    Ends ends;
+    for (const TopicId topic_id : {topic.topic_id, topic.compaction.companion}) {
+        for (std::uint16_t i = 0; topic_id != TopicId(0) && i < topic.partition_count; ++i) {
+            if (const Partition* partition = partitions_.find({topic_id, PartitionIndex(i)}))
+                ends.emplace_back(partition->key(), partition->log().last_sequence());
+        }
+    }
     return ends;
 }
 
-std::uint64_t SizeWatch::bytes_through(TopicId topic_id, const std::vector<Sequence>& ends) const {
+std::uint64_t SizeWatch::bytes_through(const Ends& ends) const {
     std::uint64_t bytes = 0;
-    for (std::size_t i = 0; i < ends.size(); ++i) {
-        const Partition* partition =
-            partitions_.find({topic_id, PartitionIndex(static_cast<std::uint16_t>(i))});
+    for (const auto& [key, end] : ends) {
+        const Partition* partition = partitions_.find(key);
         if (partition == nullptr) continue;
         for (const SegmentExtent& segment : partition->log().extents())
-            bytes += segment.last <= ends[i] ? segment.size_bytes : 0;
+            bytes += segment.last <= end ? segment.size_bytes : 0;
     }
     return bytes;
 }

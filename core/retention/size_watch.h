@@ -25,17 +25,19 @@ class SizeWatch {
     std::size_t exceeded_count() const { return exceeded_.size(); }
 
   private:
+    // Of the topic's logs and its companion's.
+    using Ends = std::vector<std::pair<PartitionKey, Sequence>>;
     struct Sample {
         MonoTime due;
-        std::vector<Sequence> ends;  // by partition
+        Ends ends;
     };
 
     // topic: a copy, because the catalog may change meanwhile.
     void review(Fiber& fiber, const Topic& topic, std::uint64_t message_bytes,
                 std::uint64_t windows_bytes);
     Result<std::uint64_t> indivisible_bytes(Fiber& fiber, const Topic& topic) const;
-    std::vector<Sequence> ends_of(const Topic& topic) const;
-    std::uint64_t bytes_through(TopicId topic_id, const std::vector<Sequence>& ends) const;
+    Ends ends_of(const Topic& topic) const;
+    std::uint64_t bytes_through(const Ends& ends) const;
 
     Env& env_;
     PartitionTable& partitions_;

@@ -144,6 +144,7 @@ Result<TopicReceipt> TopicAdmin::remove(Fiber& fiber, const TopicDeletion& delet
                                         const CheckId& check_id) {
     MORTAR_TRY(check_topic_name(deletion.name, false));
     TopicReceipt receipt;
+    TopicId companion;
     const auto make = [&](const Catalog& current) -> Result<MutationBody> {
         const Topic* topic = current.find_topic(deletion.name);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC);
@@ -153,10 +154,12 @@ Result<TopicReceipt> TopicAdmin::remove(Fiber& fiber, const TopicDeletion& delet
         }
         if (check_id) MORTAR_TRY(check_id(topic->topic_id));
         receipt = receipt_for(*topic);
+        companion = topic->compaction.companion;
         return MutationBody(TopicDeleted{topic->topic_id});
     };
     MORTAR_TRY(metadata_.propose(fiber, make));
     MORTAR_ASSERT(catalog().find_topic(receipt.topic_id) == nullptr);
+    if (companion != TopicId(0)) retention().on_policy_changed(companion);
     return receipt;
 }
 

@@ -134,8 +134,8 @@ void add_topics_list(cmdline::App& topics, Invocation& invocation) {
         "  mortarmq --addr a,b,c topics list --all --json\n"
         "\nColumns: name, partitions, state, created_epoch. held_by is a group that keeps "
         "messages beyond\n"
-        "the topic's policy, or (backup), (reader) or (skipped); `topics describe` explains it.\n"
-        "created_epoch needs --admin if --addr is given.\n");
+        "the topic's policy, or (backup), (reader), (skipped) or (transaction);\n"
+        "`topics describe` explains it. created_epoch needs --admin if --addr is given.\n");
 }
 
 void add_topics_describe(cmdline::App& topics, Invocation& invocation) {

@@ -53,13 +53,14 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
                    const wire::ManageResult& purged) {
     print_stderr("removed {} messages, kept {}\n", purged.removed_count, purged.kept_count);
     if (purged.kept_count == 0) return;
-    if (arguments.drops_unsettled) {
+    using Kind = RetentionHold::Kind;
+    if (arguments.drops_unsettled && purged.hold.kind != Kind::TRANSACTION) {
         print_stderr(
             "the kept messages have expired for every group, except where they are in flight: they "
             "are not delivered again\n");
     }
-    using Kind = RetentionHold::Kind;
-    if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::DEAD_LETTER) {
+    if (purged.hold.kind == Kind::BACKUP || purged.hold.kind == Kind::TRANSACTION ||
+        purged.hold.kind == Kind::DEAD_LETTER) {
         print_stderr("{}; purge again when it has ended\n",
                      hold_text(purged.hold.reason(), purged.hold.group, arguments.drops_unsettled));
         return;

@@ -71,6 +71,8 @@ std::string hold_text(std::string_view reason, const std::string& group, bool dr
                " has parked a message; seek or delete the group, or purge with --drop-unsettled";
     if (reason == "dead_letter") return who + " of the source topic is writing a dead letter";
     if (reason == "backup") return "a running backup has yet to copy them";
+    if (reason == "transaction")
+        return "a Kafka transaction is open, or may be open in a quarantined partition";
     if (reason == "reader")
         return "a client without a group is reading them or just was, or a new leader is waiting 5 "
                "s for such clients";

@@ -4,7 +4,9 @@
 #include <array>
 
 #include "core/base/hash.h"
+#include "core/batch/chunk.h"
 #include "core/batch/expansion.h"
+#include "core/batch/marker.h"
 #include "core/log/checked_file.h"
 #include "core/log/log_start.h"
 #include "core/log/record.h"
@@ -29,11 +31,6 @@ std::size_t size_limit(Section section) {
     return section == Section::MANIFEST ? MANIFEST_BYTES_MAX : wire::MAX_FRAME_LEN;
 }
 
-// Dead letters go with their topic.
-bool is_same_topic(TopicId left, TopicId right) {
-    return (left.value + 1) / 2 == (right.value + 1) / 2;
-}
-
 // In steps, so that a corrupt length allocates no more than the archive holds.
 Result<bool> read_payload(Fiber& fiber, const Source& source, std::size_t size,
                           ByteVector& payload) {
@@ -49,8 +46,15 @@ Result<bool> read_payload(Fiber& fiber, const Source& source, std::size_t size,
     return true;
 }
 
+// Null unless it is the log of a companion.
+const Topic* compacted_source(const Catalog& catalog, const BackupManifest::Log& log) {
+    const Topic* topic = catalog.find_topic(log.key.topic_id);
+    return topic == nullptr ? nullptr : catalog.find_topic(topic->companion_of);
+}
+
 bool holds_messages(const Catalog& catalog, const BackupManifest::Log& log) {
-    return log.key.topic_id != LEDGER_TOPIC && log.key.topic_id != catalog.kafka_offsets_topic();
+    const Topic* topic = catalog.find_topic(log.key.topic_id);
+    return topic != nullptr && !topic->is_internal();
 }
 
 bool may_hold_batches(const Catalog& catalog, const BackupManifest::Log& log) {
@@ -59,6 +63,7 @@ bool may_hold_batches(const Catalog& catalog, const BackupManifest::Log& log) {
 
 // It decodes only a batch that has gaps and is partly purged.
 Result<std::uint64_t> count_messages_from(const Record& record, Sequence first) {
+    if (is_marker(record)) return 0;
     const std::uint64_t total = MORTAR_TRY(message_count_of(record));
     if (total == 0 || first == record.sequence) return total;
     if (total == record.span) return sequence_distance(first, record.last().next());
@@ -67,6 +72,25 @@ Result<std::uint64_t> count_messages_from(const Record& record, Sequence first) 
     BatchExpander expander(record);
     while (MORTAR_TRY(expander.next(never))) {
         if (expander.sequence() >= first) ++count;
+    }
+    return count;
+}
+
+// Those that readers get from this chunk.
+Result<std::uint64_t> count_survivors(const Record& chunk, const Topic& source,
+                                      std::size_t partition) {
+    const PartitionCompaction& state = source.compaction.of(partition);
+    RecordBatch survivors;
+    MORTAR_TRY(decode_chunk(chunk, survivors));
+    if (chunk.sequence > state.pass_last) return 0;
+    const Sequence hidden =
+        std::max(source.retention.trimmed_through(partition),
+                 chunk.sequence <= state.pass_after ? state.cursor : Sequence(0));
+    std::uint64_t count = 0;
+    for (const Record& survivor : survivors.records) {
+        if (survivor.last() > hidden)
+            count += MORTAR_TRY(
+                count_messages_from(survivor, std::max(survivor.sequence, hidden.next())));
     }
     return count;
 }
@@ -86,7 +110,8 @@ bool Contents::may_restart() const {
 
 bool Contents::may_leave_out_topic() const {
     return !may_restart() && due().section != Section::END &&
-           holds_messages(manifest_.catalog, due().log);
+           (holds_messages(manifest_.catalog, due().log) ||
+            compacted_source(manifest_.catalog, due().log) != nullptr);
 }
 
 Result<void> Contents::add(Section section, ByteSpan payload) {
@@ -110,16 +135,29 @@ Result<void> Contents::add_manifest(ByteSpan payload) {
     has_manifest_ = true;
     while (!manifest_.catalog.running_backups().empty())
         change_catalog(BackupEnded{*manifest_.catalog.running_backups().begin()});
-    message_count_ = 0;
+    total_ = {};
+    counts_.clear();
+    const Catalog& catalog = manifest_.catalog;
+    for (TopicId topic_id; const Topic* topic = catalog.topic_after(topic_id);) {
+        topic_id = topic->topic_id;
+        if (topic->is_companion() && catalog.find_topic(topic->companion_of) == nullptr)
+            delete_pair(topic_id);
+    }
     for (const BackupManifest::Log& log : manifest_.logs) {
-        if (holds_messages(manifest_.catalog, log))
-            message_count_ += sequence_distance(log.trimmed, log.last);
+        if (!holds_messages(catalog, log)) continue;
+        for (Counts* counts : {&total_, &counts_[log.key.topic_id]})
+            counts->to_come += sequence_distance(log.trimmed, log.last);
     }
     enter_log(0);
     return {};
 }
 
+// Or the next one whose topic is not deleted.
 void Contents::enter_log(std::size_t index) {
+    for (; index < manifest_.logs.size(); ++index) {
+        const TopicId topic_id = manifest_.logs[index].key.topic_id;
+        if (topic_id == LEDGER_TOPIC || manifest_.catalog.find_topic(topic_id) != nullptr) break;
+    }
     log_index_ = index;
     last_ = index < manifest_.logs.size() ? manifest_.logs[index].trimmed : Sequence(0);
     lacks_start_ = last_ > Sequence(0);
@@ -174,40 +212,48 @@ bool Contents::may_follow(const Record& record) const {
 
 Result<void> Contents::count_messages(const Record& record) {
     const BackupManifest::Log& log = manifest_.logs[log_index_];
-    if (!holds_messages(manifest_.catalog, log)) return {};
-    const Sequence first = std::max(record.sequence, log.trimmed.next());
-    const std::uint64_t count = MORTAR_TRY(count_messages_from(record, first));
-    const std::uint64_t gap_count = sequence_distance(first, record.last().next()) - count;
-    messages_added_ += count;
-    message_count_ -= gap_count;
-    if (gap_count > 0) gap_counts_[log_index_] += gap_count;
+    std::uint64_t expected = 0;
+    std::uint64_t count = 0;
+    if (holds_messages(manifest_.catalog, log)) {
+        const Sequence first = std::max(record.sequence, log.trimmed.next());
+        expected = sequence_distance(first, record.last().next());
+        count = MORTAR_TRY(count_messages_from(record, first));
+    } else if (const Topic* source = compacted_source(manifest_.catalog, log)) {
+        count = MORTAR_TRY(count_survivors(record, *source, log.key.partition.value));
+    }
+    for (Counts* counts : {&total_, &counts_[log.key.topic_id]}) {
+        counts->added += count;
+        counts->to_come -= expected;
+    }
     return {};
 }
 
 void Contents::add_group_record(ByteSpan value) {
     ByteReader reader(value);
     const std::optional<GroupRecordHead> head = read_group_record_head(reader);
-    if (!head) return;
+    if (!head || head->is_of_transaction()) return;
     const auto group = kafka_groups_.emplace(head->group).first;
     if (head->type == GroupRecord::GROUP_DELETED) kafka_groups_.erase(group);
 }
 
+// Dead letters and the companion go with their topic, and it with them.
 void Contents::delete_current_topic() {
     const TopicId current = manifest_.logs[log_index_].key.topic_id;
-    const TopicId source((current.value - 1) | 1);
-    deleted_topics_.push_back(manifest_.catalog.find_topic(source)->name);
-    change_catalog(TopicDeleted{source});
-    std::size_t next_index = log_index_;
-    for (std::size_t i = 0; i < manifest_.logs.size(); ++i) {
-        const BackupManifest::Log& log = manifest_.logs[i];
-        if (!is_same_topic(log.key.topic_id, source)) continue;
-        message_count_ -= sequence_distance(log.trimmed, log.last) - gap_counts_[i];
-        const Sequence added = i < log_index_ ? log.last : std::max(last_, log.trimmed);
-        if (i <= log_index_)
-            messages_added_ -= sequence_distance(log.trimmed, added) - gap_counts_[i];
-        next_index = i + 1;
+    const Catalog& catalog = manifest_.catalog;
+    const Topic& source = catalog.owner_of(*catalog.find_topic(TopicId((current.value - 1) | 1)));
+    const TopicId companion = source.compaction.companion;
+    deleted_topics_.push_back(source.name);
+    delete_pair(source.topic_id);
+    if (companion != TopicId(0)) delete_pair(companion);
+    enter_log(log_index_);
+}
+
+void Contents::delete_pair(TopicId first) {
+    change_catalog(TopicDeleted{first});
+    for (const TopicId topic_id : {first, first.next()}) {
+        total_.added -= counts_[topic_id].added;
+        total_.to_come -= counts_[topic_id].to_come;
     }
-    enter_log(next_index);
 }
 
 void Contents::change_catalog(MutationBody mutation) {

@@ -49,11 +49,17 @@ class Contents {
     std::size_t group_count() const {
         return manifest_.catalog.groups().size() + kafka_groups_.size();
     }
-    // Messages and dead letters, without purged ones. Until the archive is complete, the total includes the gaps that are yet to come.
-    std::uint64_t message_count() const { return message_count_; }
-    std::uint64_t messages_added() const { return messages_added_; }
+    // Messages and dead letters, without purged ones. Until the archive is complete, the total includes the gaps that are yet to come,
+    // and lacks the compacted messages.
+    std::uint64_t message_count() const { return total_.added + total_.to_come; }
+    std::uint64_t messages_added() const { return total_.added; }
 
   private:
+    struct Counts {
+        std::uint64_t added = 0;
+        std::uint64_t to_come = 0;  // sequences
+    };
+
     Result<void> add_manifest(ByteSpan payload);
     Result<void> add_start(ByteSpan payload);
     Result<void> add_records(ByteSpan payload);
@@ -61,6 +67,7 @@ class Contents {
     Result<void> count_messages(const Record& record);
     void add_group_record(ByteSpan value);
     void delete_current_topic();
+    void delete_pair(TopicId first);
     void enter_log(std::size_t index);
     void change_catalog(MutationBody mutation);
 
@@ -73,9 +80,8 @@ class Contents {
     LeaderEpoch last_epoch_;
     std::vector<std::string> deleted_topics_;
     std::set<std::string> kafka_groups_;
-    std::uint64_t message_count_ = 0;
-    std::uint64_t messages_added_ = 0;
-    std::map<std::size_t, std::uint64_t> gap_counts_;  // sequences without a message, by log index
+    Counts total_;
+    std::map<TopicId, Counts> counts_;
 };
 
 using Sink = std::function<Result<void>(Fiber&, ByteSpan bytes)>;

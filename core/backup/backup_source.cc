@@ -112,9 +112,10 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
             log.last = MORTAR_TRY(find_log(log.key))->commit_seq();
         if (log.last > Sequence(0)) manifest.logs.push_back(log);
     }
-    ByteVector encoded = backup::needs_format_3(backup_id, manifest.catalog)
-                             ? MORTAR_TRY(backup::encode_for_format_3(std::move(manifest)))
-                             : manifest.encode();
+    const bool is_older = backup::needs_format_3(backup_id, manifest.catalog);
+    if (is_older) MORTAR_TRY(check_fits_format_3(manifest));
+    ByteVector encoded =
+        is_older ? MORTAR_TRY(backup::encode_for_format_3(std::move(manifest))) : manifest.encode();
     if (!is_partial) return encoded;
     ByteVector result;
     ByteWriter writer(result);
@@ -125,14 +126,36 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
     return result;
 }
 
+// Such a client would store the messages of an open transaction as committed ones, and cannot decode a companion.
+Result<void> BackupSource::check_fits_format_3(const BackupManifest& manifest) const {
+    const Catalog& catalog = manifest.catalog;
+    for (const auto& [topic_id, topic] : catalog.topics()) {
+        if (!topic.is_companion()) continue;
+        const Topic* source = catalog.find_topic(topic.companion_of);
+        if (source == nullptr)
+            return make_error(ErrorCode::QUORUM_LOST, "a compacted topic is being deleted: retry");
+        return backup::beyond_format_3("the compacted topic " + source->name);
+    }
+    for (const BackupManifest::Log& log : manifest.logs) {
+        const Partition* partition = partitions_.find(log.key);
+        if (partition == nullptr) continue;
+        const TransactionIndex& transactions = partition->transactions();
+        if (!transactions.open().empty() || transactions.last_marker() > log.trimmed)
+            return backup::beyond_format_3("the transactions of topic " +
+                                           catalog.find_topic(log.key.topic_id)->name);
+    }
+    return {};
+}
+
 // No archive can do without the ledger or the offsets of Kafka groups.
 std::set<TopicId> BackupSource::lost_topics() const {
     std::set<TopicId> topics;
     for (const PartitionKey key : partitions_.quarantined(SIZE_MAX)) {
         const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
-        if (topic != nullptr && !topic->is_internal() &&
-            partitions_.find(key)->is_lost(options_.has_peers))
-            topics.insert(key.topic_id);
+        if (topic == nullptr || (topic->is_internal() && !topic->is_companion()) ||
+            !partitions_.find(key)->is_lost(options_.has_peers))
+            continue;
+        topics.insert({key.topic_id, metadata_.catalog().owner_of(*topic).topic_id});
     }
     return topics;
 }

@@ -5,7 +5,7 @@
 //           is: a new one keeps everything until the next request. Storage format 1 has no retention and stores nothing.
 // Errors:   OUT_OF_RANGE: the manifest or the records are gone. UNKNOWN_TOPIC: the topic was deleted. QUORUM_LOST: retry.
 //           DIVERGENT_COMMITTED for a corrupt log without peers; those of MetadataLog::propose.
-//           UPGRADE_REQUIRED: the client's format cannot hold a gap or a message.
+//           UPGRADE_REQUIRED: the client's format cannot hold a gap, a message, a transaction or a compacted topic.
 // Suspends: serve, end_idle.
 #pragma once
 
@@ -57,6 +57,7 @@ class BackupSource {
 
     Result<ByteVector> serve_manifest(Fiber& fiber, const wire::BackupRequest& request);
     Result<ByteVector> take_manifest(Fiber& fiber, std::uint64_t backup_id, bool is_partial);
+    Result<void> check_fits_format_3(const BackupManifest& manifest) const;
     std::set<TopicId> lost_topics() const;
     Result<void> wait_committed(Fiber& fiber, PartitionKey key, Sequence through,
                                 MonoTime deadline);

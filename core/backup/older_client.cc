@@ -51,12 +51,15 @@ Error beyond_format_3(const Catalog& catalog, PartitionKey key, Sequence sequenc
                       std::string_view what) {
     const Topic* topic = catalog.find_topic(key.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-    return make_error(
-        ErrorCode::UPGRADE_REQUIRED,
-        fmt::format(
-            "this client's archives cannot hold {} at sequence {} of topic {}, partition {}: "
-            "take the backup with the mortarmq command of the broker's release",
-            what, sequence.value, topic->name, key.partition.value));
+    return beyond_format_3(fmt::format("{} at sequence {} of topic {}, partition {}", what,
+                                       sequence.value, topic->name, key.partition.value));
+}
+
+Error beyond_format_3(std::string_view what) {
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      fmt::format("this client's archives cannot hold {}: take the backup with the "
+                                  "mortarmq command of the broker's release",
+                                  what));
 }
 
 // Sequences are dense, so each such record becomes one that deletes no offsets.
@@ -70,6 +73,7 @@ Result<ByteVector> wrap_newer_group_records(ByteSpan records) {
         ByteVector extensions;
         if (const auto head = read_group_record_head(reader);
             head && head->type > GroupRecord::GROUP_DELETED) {
+            if (head->is_of_transaction()) return beyond_format_3("Kafka transactions");
             append_extension(extensions, Extension::WRAPPED_VALUE, record.value);
             ByteWriter(extensions).bytes(record.extensions);
             const bool fits = extensions.size() <= RECORD_EXTENSIONS_BYTES_MAX;

@@ -18,7 +18,7 @@ std::vector<BackupManifest::Log> logs_to_copy(const Catalog& catalog) {
         logs.push_back({ledger_log(catalog.ledger().last), {}, {}});
     for (const auto& [topic_id, topic] : catalog.topics()) {
         for (std::uint16_t i = 0; i < topic.partition_count; ++i)
-            logs.push_back({{topic_id, PartitionIndex(i)}, topic.retention.trimmed_through(i), {}});
+            logs.push_back({{topic_id, PartitionIndex(i)}, topic.log_trimmed_through(i), {}});
     }
     return logs;
 }

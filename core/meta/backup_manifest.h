@@ -11,7 +11,7 @@ namespace mortar {
 struct BackupManifest {
     struct Log {
         PartitionKey key;
-        Sequence trimmed;  // the last record that retention had removed
+        Sequence trimmed;  // the last record that retention or compaction had removed
         Sequence last;
     };
 

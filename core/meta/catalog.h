@@ -262,6 +262,8 @@ class Catalog {
     const Topic* topic_after(TopicId topic_id) const;  // null after the last one
     // The topic under which a log is shown and limited: a companion's source while that exists, or else the topic itself.
     const Topic& owner_of(const Topic& topic) const;
+    // The catalog proves that the partition's log has committed this record.
+    Sequence known_end(const Topic& topic, std::size_t partition) const;
     const ConsumerGroup* find_group(std::string_view name) const;
     const ConsumerGroup* find_group(GroupId group_id) const;
     const ConsumerGroup* group_after(GroupId group_id) const;  // null after the last one

@@ -62,6 +62,12 @@ const Topic& Catalog::owner_of(const Topic& topic) const {
     return source == nullptr ? topic : *source;
 }
 
+Sequence Catalog::known_end(const Topic& topic, std::size_t partition) const {
+    const Sequence trimmed = topic.log_trimmed_through(partition);
+    if (!topic.is_companion()) return trimmed;
+    return std::max(trimmed, owner_of(topic).compaction.of(partition).pass_last);
+}
+
 void Catalog::link_companion(Topic& topic) {
     topic.companion_of = source_of_companion(topic.name).value_or(TopicId(0));
     if (!topic.is_companion()) return;

@@ -17,4 +17,16 @@ Result<TopicId> ensure_companion(Fiber& fiber, MetadataLog& metadata, TopicId so
     return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
 }
 
+const Partition* find_companion(PartitionTable& partitions, const Topic& source,
+                                PartitionIndex index) {
+    const TopicId companion = source.compaction.companion;
+    return companion == TopicId(0) ? nullptr : partitions.find({companion, index});
+}
+
+std::uint64_t companion_bytes(PartitionTable& partitions, const Topic& source,
+                              PartitionIndex index) {
+    const Partition* companion = find_companion(partitions, source, index);
+    return companion == nullptr ? 0 : companion->log().stats().size_bytes;
+}
+
 }  // namespace mortar

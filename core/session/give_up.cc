@@ -7,6 +7,7 @@
 #include "core/fiber/deadline.h"
 #include "core/produce/publish.h"
 #include "core/replica/offline_logs.h"
+#include "core/retention/companions.h"
 
 namespace mortar {
 namespace {
@@ -43,9 +44,11 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
     const Partition* partition = partitions_.find(key);
     if (partition == nullptr || (partition->is_closed() && !partition->is_offline()))
         return changed_meanwhile(key);
+    const PartitionKey log = damaged_log(key);
+    const Sequence end = partition->end().last;
+    partition = partitions_.find(log);
     if (!partition->is_quarantined()) {
-        if (is_confirmed && request.lost_through <= trimmed)
-            return loss_result(trimmed, partition->end().last);
+        if (is_confirmed && request.lost_through <= trimmed) return loss_result(trimmed, end);
         return make_error(ErrorCode::OUT_OF_RANGE,
                           "the partition is not quarantined, so there is nothing to give up");
     }
@@ -53,26 +56,57 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
         return make_error(ErrorCode::QUORUM_LOST, "a peer may still repair the partition: retry");
 
     OfflineLogs& offline = replica_.offline_logs();
+    const Catalog& catalog = metadata_.catalog();
+    const Sequence known_end =
+        catalog.known_end(*catalog.find_topic(log.topic_id), log.partition.value);
     const GiveUpPlan plan =
-        MORTAR_TRY(offline.plan(fiber, key, std::max(trimmed, delivered_through(key))));
-    const Sequence through = std::max(plan.through, trimmed);
-    if (!is_confirmed) return loss_result(through, plan.last);
+        MORTAR_TRY(offline.plan(fiber, log, std::max(known_end, delivered_through(log))));
+    const Sequence through = std::max(MORTAR_TRY(lost_through(key, log, plan)), trimmed);
+    const wire::ManageResult loss = loss_result(through, log == key ? plan.last : end);
+    if (!is_confirmed) return loss;
     if (through != std::max(request.lost_through, trimmed)) {
         return make_error(ErrorCode::OUT_OF_RANGE,
                           fmt::format("the loss now ends at sequence {}, not {}: assess it again",
                                       through.value, request.lost_through.value));
     }
     MORTAR_TRY(offline.prepare(plan));
-    const RetentionHold hold = MORTAR_TRY(retention_.drop_lost(fiber, key, through));
-    if (MORTAR_TRY(trimmed_through(key)) < through) {
-        return make_error(ErrorCode::DIVERGENT_COMMITTED,
-                          fmt::format("a lost message is still held ({}): stop backups and the "
-                                      "topic's consumers, or seek their groups past sequence {}",
-                                      hold.reason(), through.value));
-    }
-    MORTAR_TRY(offline.give_up(fiber, key, plan, leader_epoch));
-    if (replica_.is_single()) return loss_result(through, plan.last);
+    MORTAR_TRY(drop(fiber, key, through));
+    // All chunks go, so that no later step switches readers to what is left of a pass.
+    if (log != key && plan.through > MORTAR_TRY(trimmed_through(log)))
+        MORTAR_TRY(drop(fiber, log, plan.last));
+    if (MORTAR_TRY(lost_through(key, log, plan)) > through) return changed_meanwhile(key);
+    MORTAR_TRY(offline.give_up(fiber, log, plan, leader_epoch));
+    if (replica_.is_single()) return loss;
     return make_error(ErrorCode::MUTATION_FENCED, "an election brings the partition back: retry");
+}
+
+// The partition's own log, unless only its companion is quarantined.
+PartitionKey GiveUpHandler::damaged_log(PartitionKey key) const {
+    const Topic& topic = *metadata_.catalog().find_topic(key.topic_id);
+    const Partition* companion = find_companion(partitions_, topic, key.partition);
+    const bool is_companion_damaged = companion != nullptr && companion->is_quarantined();
+    return is_companion_damaged && !partitions_.find(key)->is_quarantined() ? companion->key()
+                                                                            : key;
+}
+
+// Records that compaction has replaced are no loss. Any lost chunk takes all compacted messages with it.
+Result<Sequence> GiveUpHandler::lost_through(PartitionKey key, PartitionKey log,
+                                             const GiveUpPlan& plan) const {
+    const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    const PartitionCompaction& state = topic->compaction.of(key.partition.value);
+    if (log == key) return plan.through > state.log_through ? plan.through : Sequence(0);
+    const Sequence replaced = MORTAR_TRY(trimmed_through(log));
+    return plan.through > replaced || replaced >= state.pass_last ? state.log_through : Sequence(0);
+}
+
+Result<void> GiveUpHandler::drop(Fiber& fiber, PartitionKey key, Sequence through) {
+    const RetentionHold hold = MORTAR_TRY(retention_.drop_lost(fiber, key, through));
+    if (MORTAR_TRY(trimmed_through(key)) >= through) return {};
+    return make_error(ErrorCode::DIVERGENT_COMMITTED,
+                      fmt::format("a lost message is still held ({}): stop backups and the "
+                                  "topic's consumers, or seek their groups past sequence {}",
+                                  hold.reason(), through.value));
 }
 
 Result<Sequence> GiveUpHandler::trimmed_through(PartitionKey key) const {

@@ -9,6 +9,7 @@
 #include "core/deliver/group_store.h"
 #include "core/fiber/mutex.h"
 #include "core/replica/node.h"
+#include "core/replica/offline_choice.h"
 #include "core/retention/retention_service.h"
 #include "core/wire/messages.h"
 
@@ -29,6 +30,10 @@ class GiveUpHandler {
 
   private:
     Result<wire::ManageResult> execute(Fiber& fiber, PartitionKey key, const wire::Manage& request);
+    PartitionKey damaged_log(PartitionKey key) const;
+    // The last message of the partition that goes with this plan for one of its two logs.
+    Result<Sequence> lost_through(PartitionKey key, PartitionKey log, const GiveUpPlan& plan) const;
+    Result<void> drop(Fiber& fiber, PartitionKey key, Sequence through);
     Result<Sequence> trimmed_through(PartitionKey key) const;
     Sequence delivered_through(PartitionKey key) const;
 

@@ -15,12 +15,12 @@ namespace {
 // Files may return after an interrupted give-up, and end before what it removed. New messages there would never be delivered.
 void check_trimmed_ends(const Catalog& catalog, PartitionTable& partitions) {
     for (const auto& [topic_id, topic] : catalog.topics()) {
-        PartitionKey key{topic_id, {}};
-        for (const Sequence trimmed : topic.retention.trimmed) {
+        for (std::uint16_t i = 0; topic.has_log_trims() && i < topic.partition_count; ++i) {
+            const PartitionKey key{topic_id, PartitionIndex(i)};
+            const Sequence known = catalog.known_end(topic, i);
             const Partition* partition = partitions.find(key);
-            if (partition != nullptr && !partition->is_closed() && partition->end().last < trimmed)
-                partitions.note_committed(key, trimmed);
-            key.partition = key.partition.next();
+            if (partition != nullptr && !partition->is_closed() && partition->end().last < known)
+                partitions.note_committed(key, known);
         }
     }
 }

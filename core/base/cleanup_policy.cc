@@ -19,6 +19,7 @@ Number setting_or(const TopicSettings& settings, std::string_view name, Number n
 }  // namespace
 
 CleanupPolicy cleanup_policy(const TopicSettings& settings) {
+    if (settings.contains(SETTING_MIRROR_SOURCE)) return {.deletes = false, .is_mirror = true};
     const auto found = settings.find(SETTING_CLEANUP_POLICY);
     if (found == settings.end()) return {};
     return {.compacts = found->second.find("compact") != std::string::npos,

@@ -15,12 +15,21 @@ inline constexpr const char* SETTING_DIRTY_RATIO = "min.cleanable.dirty.ratio";
 inline constexpr const char* SETTING_SEGMENT_MS = "segment.ms";
 inline constexpr const char* SETTING_SEGMENT_BYTES = "segment.bytes";
 
+// Only IMPORT sets these (core/import/mirror_admin.h). A promotion replaces the first three by the last.
+inline constexpr const char* SETTING_MIRROR_SOURCE = "mirror.source";
+inline constexpr const char* SETTING_MIRROR_CREATED = "mirror.created.ms";
+inline constexpr const char* SETTING_MIRROR_FAULT = "mirror.fault";
+inline constexpr const char* SETTING_MIRROR_PROMOTED = "mirror.promoted";
+inline constexpr const char* MIRROR_REFUSAL =
+    "the topic is a read-only mirror of another cluster until mortarmq-migrate promote";
+
 // A longer time would overflow the broker's clock.
 inline constexpr std::uint64_t SETTING_MS_MAX = std::uint64_t{100} * 365 * 86'400'000;
 
 struct CleanupPolicy {
     bool compacts = false;
-    bool deletes = true;  // retention.ms and retention.bytes apply
+    bool deletes = true;     // retention.ms and retention.bytes apply
+    bool is_mirror = false;  // it does neither, and is trimmed as its source is
     bool operator==(const CleanupPolicy&) const = default;
 };
 CleanupPolicy cleanup_policy(const TopicSettings& settings);

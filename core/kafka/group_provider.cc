@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/group_rights.h"
 #include "core/kafka/shown_name.h"
 
 namespace mortar::kafka {
@@ -131,11 +132,26 @@ class GroupWalk {
     std::size_t work_ = 0;
 };
 
-Result<void> open_groups(Fiber& fiber, Coordinator& coordinator) {
-    if (coordinator.open(fiber, OffsetLog::Use::READ) == Code::NONE) return {};
+Result<void> open_groups(Fiber& fiber, Coordinator& coordinator,
+                         OffsetLog::Use use = OffsetLog::Use::READ) {
+    if (coordinator.open(fiber, use) == Code::NONE) return {};
     return make_error(ErrorCode::QUORUM_LOST,
                       "the Kafka groups cannot be read yet; if this persists, look for "
                       "kafka_offsets_delayed in this node's log");
+}
+
+// As for an OffsetCommit, so that a token cannot take or block another's group.
+bool may_import_into(const GroupImport& group, Coordinator& coordinator, const Catalog& catalog) {
+    if (group.permissions == nullptr || group.permissions->is_administrator()) return true;
+    const Permissions& rights = *group.permissions;
+    TopicNames added;
+    for (const GroupImport::Offset& each : group.offsets)
+        added.insert(catalog.find_topic(each.key.topic_id)->name);
+    const TopicNames current = coordinator.topics_of(group.name);
+    return rights.covers_group(group.name) &&
+           may_use_group(rights, group.name, coordinator.topics()) &&
+           (current.empty() ? may_start_group(rights, group.name, added, catalog.tokens())
+                            : may_add_topics(rights, group.name, current, added));
 }
 
 Error no_kafka_group() {
@@ -218,10 +234,52 @@ Result<void> KafkaGroupProvider::remove(Fiber& fiber, const GroupReport& group) 
     return outcome_of_change(term->coordinator.delete_group(fiber, group.raw_name));
 }
 
+Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport& group) {
+    const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
+    Coordinator& coordinator = term->coordinator;
+    MORTAR_TRY(open_groups(fiber, coordinator, OffsetLog::Use::WRITE));
+    MORTAR_TRY(group.check());
+    if (!may_import_into(group, coordinator, node_.metadata.catalog()))
+        return make_error(ErrorCode::NOT_AUTHORIZED, "the token may not use that group");
+    const GroupProtocol* present = coordinator.find(group.name);
+    const bool is_used_here = present != nullptr && present->summary().generation > 0;
+    const Offsets* known = coordinator.offsets_of(group.name);
+    Offsets offsets;
+    for (const auto& [key, offset, metadata] : group.offsets) {
+        // A leader epoch of the other cluster would stall consumers.
+        CommittedOffset next{static_cast<std::int64_t>(offset), -1, std::string(metadata),
+                             MORTAR_TRY(term->view.find(key.topic_id))->created_by};
+        if (known != nullptr && known->contains(key)) {
+            const CommittedOffset& last = known->at(key);
+            const bool stays = is_used_here ? last.offset >= next.offset
+                                            : last.offset > next.offset && !group.may_rewind;
+            if (stays && last.topic_created_by == next.topic_created_by) continue;
+        }
+        offsets[key] = std::move(next);
+    }
+    if (offsets.empty()) return outcome_of_change(coordinator.wait_until_committed(fiber));
+    MemberClaim administrator;
+    administrator.group = group.name;
+    administrator.generation = -1;
+    return outcome_of_change(coordinator.commit(fiber, administrator, std::move(offsets)));
+}
+
 std::optional<std::uint64_t> KafkaGroupProvider::free_bytes() const {
     const Result<std::shared_ptr<Term>> term = terms_.enter();
     if (!term.ok()) return std::nullopt;
     return (*term)->coordinator.memory().free_bytes_for_new_groups();
+}
+
+std::optional<TransactionReport> KafkaGroupProvider::find_transaction(
+    ProducerId producer_id) const {
+    const Term* term = terms_.current();
+    if (term == nullptr || !term->transactions.store().is_open()) return std::nullopt;
+    const TransactionStore& store = term->transactions.store();
+    const std::optional<std::string_view> id =
+        store.table().id_of(static_cast<std::int64_t>(producer_id.value));
+    if (!id || store.at(*id).is_idle()) return std::nullopt;
+    return TransactionReport{shown_name(*id), store.age_of(*id),
+                             milliseconds(store.at(*id).timeout_ms)};
 }
 
 }  // namespace mortar::kafka

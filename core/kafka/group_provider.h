@@ -19,7 +19,9 @@ class KafkaGroupProvider final : public GroupProvider {
     Result<GroupReport> describe(Fiber& fiber, const std::string& name) override;
     Result<void> seek(Fiber& fiber, const GroupReport& group, const GroupTarget& target) override;
     Result<void> remove(Fiber& fiber, const GroupReport& group) override;
+    Result<void> import_offsets(Fiber& fiber, const GroupImport& group) override;
     std::optional<std::uint64_t> free_bytes() const override;
+    std::optional<TransactionReport> find_transaction(ProducerId producer_id) const override;
 
   private:
     NodeParts node_;

@@ -49,6 +49,7 @@ RecordRules::RecordRules(const TopicSettings& settings) {
     const auto type = settings.find(SETTING_TIMESTAMP_TYPE);
     uses_append_time = type != settings.end() && type->second == "LogAppendTime";
     needs_keys = cleanup_policy(settings).compacts;
+    is_mirror = settings.contains(SETTING_MIRROR_SOURCE);
     compression = compression_of(settings);
     if (!compression) return;
     if (const auto level = number_setting(
@@ -68,6 +69,7 @@ Status RecordRules::check(const BatchHead& head, const BatchSummary& summary,
             Code::INVALID_RECORD,
             "a record has " + std::to_string(summary.largest_message_bytes) + " bytes",
             SETTING_DECOMPRESSED_BYTES, decompressed_bytes_max);
+    if (is_mirror) return {Code::POLICY_VIOLATION, MIRROR_REFUSAL};
     if (needs_keys && summary.has_null_key)
         return {Code::INVALID_RECORD, "the topic is compacted, so each record needs a key"};
     if (uses_append_time || summary.lowest_timestamp > summary.highest_timestamp) return {};

@@ -25,6 +25,7 @@ struct RecordRules {
     std::int64_t in_sync_count_min = 1;
     bool uses_append_time = false;
     bool needs_keys = false;
+    bool is_mirror = false;
     std::optional<Compression> compression;  // nothing: the producer's
     std::optional<int> compression_level;
 };

@@ -51,9 +51,13 @@ Result<void> check_appendable(const Partition& partition) {
 
 }  // namespace
 
-bool is_space_low(const DiskSpace& space) {
+std::uint64_t reserved_bytes(const DiskSpace& space) {
     const std::uint64_t share_bytes = space.total_bytes / 100 * FREE_SPACE_PERCENT_MIN;
-    return space.free_bytes < std::max(share_bytes, FREE_SPACE_BYTES_MIN);
+    return std::max(share_bytes, FREE_SPACE_BYTES_MIN);
+}
+
+bool is_space_low(const DiskSpace& space) {
+    return space.free_bytes < reserved_bytes(space);
 }
 
 Result<Partition*> Admission::route(const PublishRequest& pub) {
@@ -112,6 +116,8 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
     }
     if (!pub.is_internal && rules_of(pub.topic_id).is_internal)
         return make_error(ErrorCode::INVALID_TOPIC, "only the broker writes to an internal topic");
+    if (!pub.is_internal && rules_of(pub.topic_id).cleanup.is_mirror)
+        return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
     if (partition->is_offline()) return offline_error(partition->key());
     if (has_peers_ && partition->faulty_from())
         return make_error(ErrorCode::QUORUM_LOST,

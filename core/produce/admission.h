@@ -22,6 +22,8 @@ inline constexpr std::uint64_t FREE_SPACE_BYTES_MIN = 256u << 20;
 inline constexpr std::uint64_t FREE_SPACE_PERCENT_MIN = 5;
 inline constexpr Duration SPACE_SAMPLE_INTERVAL = seconds(1);
 
+// With less free space, producers are refused.
+std::uint64_t reserved_bytes(const DiskSpace& space);
 bool is_space_low(const DiskSpace& space);
 
 class Admission {
@@ -33,7 +35,7 @@ class Admission {
     Result<Partition*> route(const PublishRequest& pub);
     // UPGRADE_REQUIRED before storage format 3.
     Result<Partition*> route(const BatchRequest& batch);
-    // For a marker or a chunk. It also checks that the log takes records, but not that there is room.
+    // For a marker, a chunk or an import. It also checks that the log takes records, but not that there is room.
     Result<Partition*> route_own(PartitionKey key);
     // A compacted topic takes no new message without a key.
     Result<void> check_key(const PublishRequest& pub) const;

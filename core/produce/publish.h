@@ -66,6 +66,8 @@ class Publisher : public PartitionObserver {
     void publish(const MarkerRequest& request, PublishCompletion&& completion);
     // Neither a marker nor a chunk needs a turn, and both pass a nearly full disk, because space is freed only after them.
     void publish(const ChunkRequest& request, PublishCompletion&& completion);
+    // The caller has checked that the topic is a mirror. OUT_OF_RANGE if the log ends elsewhere.
+    void publish(const ImportedRange& range, PublishCompletion&& completion);
     // The messages that publish_each publishes may share records, and each gets the outcome that it would get alone. All are appended
     // before this returns: a batch is open only within this call.
     void publish_together(const NoSuspension& proof, const std::function<void()>& publish_each);
@@ -99,6 +101,7 @@ class Publisher : public PartitionObserver {
     Result<Sequence> append_record(Partition& partition, Record record);
     Result<Appended> append(Partition& partition, const BatchRequest& batch,
                             const BatchVerdict& verdict);
+    Result<Appended> append(Partition& partition, const ImportedRange& range);
     // record: the fields of the first message that do not depend on its contents.
     static Result<Appended> append_whole(Partition& partition, Record record,
                                          const EncodedBatch& batch);

@@ -77,6 +77,17 @@ struct ChunkRequest {
     Record record;     // the Publisher sets its sequence, time and leader epoch
 };
 
+// Sequences of a mirror. Its bytes are borrowed for the call.
+struct ImportedRange {
+    PartitionKey key;
+    Sequence after;  // where the log must end
+    std::uint64_t span = 0;
+    ByteSpan batch;  // validated, and possibly sparse; empty for a gap
+    std::uint64_t latest_event_unix_ms = 0;
+
+    std::size_t stored_bytes() const { return EncodedBatch{batch}.stored_bytes(); }
+};
+
 // The message is committed.
 struct PublishReceipt {
     Sequence sequence;    // of a batch: that of its last message

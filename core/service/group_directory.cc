@@ -94,4 +94,8 @@ Result<void> GroupDirectory::remove(Fiber& fiber, GroupKind kind, Caller& caller
     return removed;
 }
 
+Result<void> GroupDirectory::import_offsets(Fiber& fiber, const GroupImport& group) {
+    return MORTAR_TRY(provider_of(GroupKind::KAFKA))->import_offsets(fiber, group);
+}
+
 }  // namespace mortar

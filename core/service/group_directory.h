@@ -32,6 +32,21 @@ struct TransactionReport {
     Duration timeout;
 };
 
+// Offsets that a Kafka group has in another cluster.
+struct GroupImport {
+    struct Offset {
+        PartitionKey key;
+        std::uint64_t offset = 0;
+        std::string_view metadata;
+    };
+    std::string_view name;
+    bool may_rewind = false;  // unless the group has had members here
+    const Permissions* permissions = nullptr;
+    std::vector<Offset> offsets = {};
+    // Called in the same turn as the change. If it succeeds, all the partitions exist.
+    std::function<Result<void>()> check = nullptr;
+};
+
 class GroupProvider {
   public:
     virtual ~GroupProvider() = default;
@@ -44,6 +59,8 @@ class GroupProvider {
     virtual Result<void> seek(Fiber& fiber, const GroupReport& group,
                               const GroupTarget& target) = 0;
     virtual Result<void> remove(Fiber& fiber, const GroupReport& group) = 0;
+    // Only for Kafka groups. It creates one that is missing.
+    virtual Result<void> import_offsets(Fiber&, const GroupImport&) { MORTAR_UNREACHABLE(); }
     // The memory that is left for new groups. Nothing if it has no limit, or this node does not lead.
     virtual std::optional<std::uint64_t> free_bytes() const { return std::nullopt; }
     virtual std::optional<TransactionReport> find_transaction(ProducerId) const {
@@ -67,6 +84,8 @@ class GroupDirectory {
     Result<void> seek(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name,
                       const GroupTarget& target);
     Result<void> remove(Fiber& fiber, GroupKind kind, Caller& caller, const std::string& name);
+    // The caller checks the rights to the topics.
+    Result<void> import_offsets(Fiber& fiber, const GroupImport& group);
     std::optional<std::uint64_t> free_bytes(GroupKind kind) const;
     // Nothing unless this node leads, and has loaded the transactions.
     std::optional<TransactionReport> find_transaction(ProducerId producer_id) const;

@@ -97,6 +97,7 @@ Result<void> TopicAdmin::alter(Fiber& fiber, const TopicAlteration& alteration) 
     const auto make = [&alteration](const Catalog& current) -> Result<MutationBody> {
         const Topic* topic = current.find_topic(alteration.topic_id);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+        if (topic->cleanup.is_mirror) return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
         return MutationBody(RetentionSet{
             topic->topic_id, changed_policy(topic->retention.policy, alteration.retention)});
     };
@@ -109,6 +110,7 @@ Result<void> TopicAdmin::configure(Fiber& fiber, const TopicConfiguration& confi
     const auto make = [&configuration](const Catalog& current) -> Result<MutationBody> {
         const Topic* topic = current.find_topic(configuration.topic_id);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+        if (topic->cleanup.is_mirror) return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
         ChangedSettings changed = MORTAR_TRY(
             change_settings(topic->settings, configuration.settings, topic->partition_count));
         return MutationBody(TopicConfigured{

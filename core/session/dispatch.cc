@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/import/import_handler.h"
 #include "core/session/group_handler.h"
 #include "core/session/limits.h"
 #include "core/session/pub_handler.h"
@@ -213,6 +214,9 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         [this](const wire::GroupRequest& request, Reply r) {
                             start_group(request, std::move(r));
                         });
+        case Op::IMPORT:
+            return allowed.ok() ? start_import(frame.payload, std::move(reply))
+                                : reply.error(allowed.error());
         case Op::ERR:
         case Op::OK:
         case Op::MSG:
@@ -385,6 +389,22 @@ void Dispatch::start_backup(const wire::BackupRequest& request, Reply reply) {
             access_->audit("start backup", std::to_string(request.backup_id), refusal_of(result));
         respond(r, result);
     });
+}
+
+void Dispatch::start_import(ByteSpan payload, Reply reply) {
+    // Before a large request is copied.
+    const Permissions* permissions = access_->permissions();
+    const Result<void> may = access_->require(
+        permissions == nullptr || !permissions->administer.empty(), "import topics");
+    if (!may.ok()) return reply.error(may.error());
+    Result<wire::ImportRequest> decoded = wire::decode_import_request(payload);
+    if (!decoded.ok()) return reply.error(decoded.error());
+    start(std::move(reply),
+          [this, request = std::move(*decoded)](Fiber& fiber, Serving& serving, Reply r) {
+              if (serving.imports == nullptr)
+                  return r.error(make_error(ErrorCode::UPGRADE_REQUIRED));
+              respond(r, serving.imports->serve(fiber, *access_, request));
+          });
 }
 
 void Dispatch::start_leave(const wire::Heartbeat& heartbeat, Reply reply) {

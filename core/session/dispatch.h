@@ -90,6 +90,7 @@ class Dispatch {
     void start_token(wire::TokenRequest request, Reply reply);
     void start_group(wire::GroupRequest request, Reply reply);
     void start_backup(const wire::BackupRequest& request, Reply reply);
+    void start_import(ByteSpan payload, Reply reply);
     void start_leave(const wire::Heartbeat& heartbeat, Reply reply);
     // In its turn, in the fiber of suspending requests.
     void start(Reply reply, Work work);

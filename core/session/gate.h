@@ -18,6 +18,8 @@
 
 namespace mortar {
 
+class ImportHandler;
+
 struct Serving {
     Delivery& delivery;
     Publisher& publisher;
@@ -28,6 +30,7 @@ struct Serving {
     BackupSource* backups = nullptr;
     GroupDirectory* groups = nullptr;
     MessageReader* messages = nullptr;
+    ImportHandler* imports = nullptr;
 };
 
 // A further protocol's state for one term. No call suspends.

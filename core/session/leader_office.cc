@@ -4,6 +4,7 @@
 
 #include "core/deliver/delivery_service.h"
 #include "core/fiber/deadline.h"
+#include "core/import/import_handler.h"
 #include "core/replica/catch_up_pace.h"
 #include "core/retention/retention_service.h"
 #include "core/service/native_groups.h"
@@ -119,9 +120,13 @@ void LeaderOffice::build_handlers() {
     groups_.set_provider(
         GroupKind::NATIVE,
         std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
+    imports_ = std::make_unique<ImportHandler>(
+        ImportHandler::Parts{env_, metadata_, partitions_, *publisher_, *pace_, *messages_,
+                             *topics_, *retention_, groups_, !replica_->is_single(),
+                             [this] { return check_read(); }, [this] { return check_publish(); }});
     serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
                                                  queries_.get(), &metadata_, backups_.get(),
-                                                 &groups_, messages_.get()});
+                                                 &groups_, messages_.get(), imports_.get()});
 }
 
 Result<void> LeaderOffice::prepare_format(Fiber& fiber, std::uint16_t format) {
@@ -168,6 +173,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     delivery_->close(fiber);
     serving_.reset();
     groups_.set_provider(GroupKind::NATIVE, nullptr);
+    imports_.reset();
     queries_.reset();
     declare_.reset();
     manage_.reset();

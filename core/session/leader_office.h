@@ -79,6 +79,7 @@ class LeaderOffice final : public Office, public Gate {
     std::unique_ptr<ManageHandler> manage_;
     std::unique_ptr<DeclareHandler> declare_;
     std::unique_ptr<QueryHandler> queries_;
+    std::unique_ptr<ImportHandler> imports_;
     std::unique_ptr<Serving> serving_;  // of those above, while there is a term
     Group fibers_;
     std::size_t door_count_ = 0;  // doors that somebody holds

@@ -70,9 +70,10 @@ FrameWriter start_ok(ByteVector& out, Op request_op, std::size_t result_bytes) {
 
 std::string_view op_name(std::uint8_t op) {
     static constexpr std::array<std::string_view, LAST_OP_OF_VERSION_2 + 1> NAMES = {
-        "unknown", "CONNECT",  "DECLARE", "PUB",  "SUB",       "ACK",    "NACK",        "PING",
-        "ERR",     "OK",       "MSG",     "PULL", "HEARTBEAT", "NOTICE", "CONTROL_ACK", "CREDIT",
-        "LIST",    "DESCRIBE", "LOCATE",  "READ", "SEEK",      "TOKEN",  "BACKUP",      "GROUP"};
+        "unknown",     "CONNECT", "DECLARE", "PUB",      "SUB",    "ACK",       "NACK",
+        "PING",        "ERR",     "OK",      "MSG",      "PULL",   "HEARTBEAT", "NOTICE",
+        "CONTROL_ACK", "CREDIT",  "LIST",    "DESCRIBE", "LOCATE", "READ",      "SEEK",
+        "TOKEN",       "BACKUP",  "GROUP",   "IMPORT"};
     return op_known(op, WIRE_VERSION_MAX) ? NAMES[op] : NAMES[NO_OP];
 }
 

@@ -70,10 +70,11 @@ enum class Op : std::uint8_t {
     TOKEN = 0x15,
     BACKUP = 0x16,
     GROUP = 0x17,
+    IMPORT = 0x18,
 };
 inline constexpr std::uint8_t FIRST_OP = 0x01;
 inline constexpr std::uint8_t LAST_OP = 0x0F;
-inline constexpr std::uint8_t LAST_OP_OF_VERSION_2 = 0x17;
+inline constexpr std::uint8_t LAST_OP_OF_VERSION_2 = 0x18;
 // request_op of an ERR for bytes of which no op was read.
 inline constexpr std::uint8_t NO_OP = 0x00;
 

@@ -5,6 +5,7 @@
 #include <cstdint>
 
 #include "core/batch/extensions.h"
+#include "core/wire/import_ops.h"
 #include "tests/unit/wire/any_version2.h"
 
 using namespace mortar;
@@ -45,15 +46,23 @@ void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
     MORTAR_ASSERT(again.ok() && *again == *encoded);
 }
 
+Result<ByteVector> reencode_import(ByteSpan payload) {
+    ByteVector frame;
+    wire::encode(frame, MORTAR_TRY(wire::decode_import_request(payload)));
+    return ByteVector(frame.begin() + wire::FRAME_HEAD_BYTES, frame.end());
+}
+
 }  // namespace
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     if (size == 0) return 0;
     const ByteSpan input = std::as_bytes(std::span(data + 1, size - 1));
-    const std::size_t selected = data[0] % (testing::VERSION_2_REENCODERS.size() + 1);
+    const std::size_t selected = data[0] % (testing::VERSION_2_REENCODERS.size() + 2);
     if (selected == testing::VERSION_2_REENCODERS.size()) {
         check_extensions(input);
+    } else if (selected > testing::VERSION_2_REENCODERS.size()) {
+        check_round_trip(reencode_import, input);
     } else {
         check_round_trip(testing::VERSION_2_REENCODERS[selected], input);
     }

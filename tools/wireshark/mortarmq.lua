@@ -83,6 +83,7 @@ local client = {
             "{backup_action} log {topic_id}/{partition} from {from}", rename = { action = "backup_action" }, has_log_key = true },
         [0x17] = { "GROUP", "action u8, kind u8, name_len u16, name, topic_id u16, positions_len u16, *positions, flags u16",
             "{group_action} {group_kind} {name}", rename = { action = "group_action", kind = "group_kind" } },
+        [0x18] = { "IMPORT", "action u8", "{import_action}", rename = { action = "import_action" } },
     },
     items = {
         entries = { "entry", "id u16, name_len u16, name, count u16, topic_len u16, topic", "{id} {name}" },
@@ -122,6 +123,7 @@ local client = {
     values = {
         action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
+        import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE" },
         group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
         group_kind = { [0] = "NATIVE", "KAFKA" },
         backup_action = { [0] = "MANIFEST", "LOG_START", "RECORDS", "END", "PARTIAL_MANIFEST" },

@@ -72,7 +72,7 @@ core_code=$(code_of $core)
 # 1. Order in core: a part includes only itself and parts left of it.
 report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
     BEGIN {
-        count = split("base env fiber wire log peer replica meta batch partition produce read ledger group deliver node backup retention compact service session kafka http admin web broker", name, " ")
+        count = split("base env fiber wire log peer replica meta batch partition produce read ledger group deliver node backup retention compact service import session kafka http admin web broker", name, " ")
         for (i = 1; i <= count; ++i) rank[name[i]] = i
         rank["client"] = rank["wire"] + 0.5
     }
@@ -99,7 +99,7 @@ protocol_free=$(printf '%s\n' "$core_code" | grep -E '^core/(batch|partition|pro
 report "batch, partition, produce, read and retention know no requests or responses" < <(
     printf '%s\n' "$protocol_free" | grep -E '"core/wire/' | grep -vE '"core/wire/(envelope|headers)[.]h"'
     printf '%s\n' "$protocol_free" |
-        sed -E 's/wire::(Properties|check_headers|Envelope|decode_envelope|PATH_HOPS_MAX|MAX_KEY_LEN|MAX_VALUE_LEN)\b/\1/g' |
+        sed -E 's/wire::(Properties|check_headers|Envelope|decode_envelope|PATH_HOPS_MAX|MAX_KEY_LEN|MAX_VALUE_LEN|MAX_HEADERS_LEN)\b/\1/g' |
         grep -E '\bwire::|namespace wire\b|\b(Reply|ReplyQueue|Outbox)\b')
 
 # The Kafka listener shares the native framing and limits, and asks core/service for everything else.

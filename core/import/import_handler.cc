@@ -1,0 +1,219 @@
+#include "core/import/import_handler.h"
+
+#include <algorithm>
+
+#include "core/fiber/deadline.h"
+#include "core/import/range_validation.h"
+
+namespace mortar {
+namespace {
+
+// For a range to be validated and get its turn.
+constexpr Duration IMPORT_ADMISSION_TIMEOUT = seconds(5);
+constexpr std::size_t MIRROR_READ_BYTES_MAX = 1U << 20;
+
+// The ranges of one request that wait for their commit.
+struct PendingRanges {
+    std::size_t count = 0;
+    Result<void> outcome;
+    Event changed;
+
+    void on_completed(const Result<PublishReceipt>& receipt) {
+        --count;
+        if (outcome.ok() && !receipt.ok()) outcome = receipt.error();
+        // These codes are not sent to clients, or would claim that nothing was appended.
+        if (outcome.is(ErrorCode::TIMED_OUT) || outcome.is(ErrorCode::LEASE_EXPIRED))
+            outcome = make_error(ErrorCode::READ_ONLY_DEGRADED, "the import was not confirmed");
+        changed.notify_all();
+    }
+};
+
+bool may_import(const Caller& caller, std::string_view topic) {
+    return caller.permissions() == nullptr || caller.permissions()->may_administer(topic);
+}
+
+Result<ByteVector> audited(const Caller& caller, std::string_view action, std::string_view topic,
+                           const Result<void>& done) {
+    caller.audit(action, topic, done.ok() ? nullptr : &done.error());
+    MORTAR_TRY(done);
+    return ByteVector();
+}
+
+Error not_validated() {
+    return make_error(ErrorCode::BACKPRESSURE, "the batch was not validated in time: retry");
+}
+
+}  // namespace
+
+ImportHandler::ImportHandler(Parts parts)
+    : parts_(std::move(parts)),
+      view_(parts_.env.clock, parts_.metadata, parts_.partitions, parts_.has_peers),
+      reader_(parts_.env, view_, parts_.messages, parts_.check_lease),
+      mirrors_(parts_.env.clock, parts_.metadata, view_, parts_.topics, parts_.retention) {}
+
+Result<ByteVector> ImportHandler::serve(Fiber& fiber, Caller& caller,
+                                        const wire::ImportRequest& request) {
+    if (parts_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
+    if (!parts_.metadata.catalog().features().imports)
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "imports need storage format 4: run mortarmq cluster upgrade");
+    return std::visit([&](const auto& action) { return handle(fiber, caller, action); }, request);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller, const wire::ListMirrors&) {
+    wire::MirrorList list;
+    if (const Result<DiskSpace> space = parts_.env.disk.space(fiber); space.ok())
+        list.free_bytes = space->free_bytes - std::min(space->free_bytes, reserved_bytes(*space));
+    for (const auto& [topic_id, topic] : parts_.metadata.catalog().topics()) {
+        if (topic.cleanup.is_mirror && may_import(caller, topic.name))
+            list.topics.push_back(topic.name);
+    }
+    return wire::encode_result(list);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::DescribeMirror& request) {
+    MORTAR_TRY(check_topic_name(request.topic, false));
+    MORTAR_TRY(caller.require(may_import(caller, request.topic), "import into", request.topic));
+    const wire::MirrorState state = MORTAR_TRY(mirrors_.describe(fiber, request.topic));
+    MORTAR_TRY(parts_.check_lease());
+    return wire::encode_result(state);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::DeclareMirror& request) {
+    MORTAR_TRY(check_topic_name(request.topic, false));
+    MORTAR_TRY(caller.require(may_import(caller, request.topic), "import into", request.topic));
+    MORTAR_TRY(mirrors_.declare(fiber, request));
+    return handle(fiber, caller, wire::DescribeMirror{request.topic});
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::AppendToMirrors& request) {
+    if (const MonoTime held_until = parts_.pace.held_until(); held_until > MonoTime{})
+        (void)parts_.pace.released().wait(fiber, held_until);
+    const auto pending = std::make_shared<PendingRanges>();
+    for (const wire::MirrorRange& range : request.ranges) {
+        MORTAR_TRY(authorize(caller, range.key.topic_id));
+        const ImportedRange admitted = MORTAR_TRY(admit(fiber, range));
+        ++pending->count;
+        parts_.publisher.publish(
+            admitted, PublishCompletion([pending](const Result<PublishReceipt>& receipt) {
+                pending->on_completed(receipt);
+            }));
+        if (!pending->outcome.ok()) break;
+        parts_.env.scheduler.yield_if_due(fiber);
+    }
+    while (pending->count > 0 && pending->outcome.ok())
+        MORTAR_TRY(pending->changed.wait(fiber, NEVER));
+    if (!pending->outcome.ok()) return pending->outcome.error();
+    return ByteVector();
+}
+
+Result<ImportedRange> ImportHandler::admit(Fiber& fiber, const wire::MirrorRange& range) {
+    const MonoTime deadline = deadline_after(parts_.env.clock, IMPORT_ADMISSION_TIMEOUT);
+    ImportedRange imported{range.key, Sequence(range.offset), range.span, range.batch};
+    imported.latest_event_unix_ms = MORTAR_TRY(validate(fiber, range, deadline));
+    MORTAR_TRY(
+        parts_.publisher.wait_for_turn(fiber, range.key, {imported.stored_bytes()}, deadline));
+    MORTAR_TRY(parts_.check_publish());
+    MORTAR_TRY(mirrors_.check_open(range.key.topic_id));
+    return imported;
+}
+
+Result<std::uint64_t> ImportHandler::validate(Fiber& fiber, const wire::MirrorRange& range,
+                                              MonoTime deadline) {
+    const Result<Mutex::Guard> turn = validating_.lock(fiber, deadline);
+    if (!turn.ok()) return turn.is(ErrorCode::TIMED_OUT) ? not_validated() : turn.error();
+    Yielder yielder([&](std::uint64_t) -> Result<void> {
+        parts_.env.scheduler.yield_if_due(fiber);
+        if (parts_.env.clock.now() >= deadline) return not_validated();
+        return parts_.check_lease();
+    });
+    return validate_range(yielder, codecs_, range);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::ReadMirror& request) {
+    const auto [topic_id, partition] = request.key;
+    const std::string name = MORTAR_TRY(authorize(caller, topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, std::span(&request.key.partition, 1)));
+    const bool may_read = MORTAR_TRY(view_.find(topic_id))->cleanup.is_mirror ||
+                          caller.may(Right::CONSUME, ResourceKind::TOPIC, name);
+    MORTAR_TRY(caller.require(may_read, "consume from", name));
+    const ReadPosition from{partition, Sequence(request.offset + 1)};
+    const Sequence last = MORTAR_TRY(view_.range_at(topic_id, from)).last;
+    std::vector<wire::MirrorRange> ranges;
+    if (from.sequence > last) return wire::encode_result(ranges);
+    const std::size_t bytes_max =
+        std::clamp<std::size_t>(request.bytes_max, 1, MIRROR_READ_BYTES_MAX);
+    const RecordBatch read = MORTAR_TRY(
+        reader_.read_records(fiber, topic_id, from, last.value - request.offset, bytes_max));
+    std::size_t bytes = 0;
+    for (const Record& record : read.records) {
+        bytes += record_bytes(record);
+        if (bytes > bytes_max && !ranges.empty()) break;
+        ranges.push_back({request.key, record.sequence.value - 1, record.span});
+        // Anything else was not imported.
+        if (record.kind == RecordKind::KAFKA_BATCH && !is_marker(record))
+            ByteWriter(ranges.back().batch).bytes(record.value);
+    }
+    return wire::encode_result(ranges);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::TrimMirror& request) {
+    const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
+    return audited(caller, "trim mirror", name, mirrors_.trim(fiber, request));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::CommitMirrorOffsets& request) {
+    GroupImport group{request.group, request.may_rewind, caller.permissions()};
+    for (const wire::MirrorOffset& each : request.offsets) {
+        MORTAR_TRY(authorize(caller, each.key.topic_id));
+        MORTAR_TRY(
+            view_.wait_for_ends(fiber, each.key.topic_id, std::span(&each.key.partition, 1)));
+        group.offsets.push_back({each.key, each.offset, each.metadata});
+    }
+    group.check = [&]() -> Result<void> {
+        for (const wire::MirrorOffset& each : request.offsets)
+            MORTAR_TRY(check_offset(each));
+        return {};
+    };
+    MORTAR_TRY(parts_.groups.import_offsets(fiber, group));
+    return ByteVector();
+}
+
+Result<void> ImportHandler::check_offset(const wire::MirrorOffset& offset) {
+    MORTAR_TRY(mirrors_.check_open(offset.key.topic_id));
+    if (offset.metadata.size() > wire::IMPORTED_METADATA_BYTES_MAX)
+        return make_error(ErrorCode::QUOTA_EXCEEDED, "an offset's metadata has at most 4096 bytes");
+    const Sequence last = MORTAR_TRY(view_.range_of(offset.key)).last;
+    if (offset.offset <= last.value) return {};
+    return make_error(ErrorCode::OUT_OF_RANGE, "offset " + std::to_string(offset.offset) +
+                                                   " is beyond the mirror's end, " +
+                                                   std::to_string(last.value));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::StopMirror& request) {
+    const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
+    return audited(caller, "stop mirror", name, mirrors_.stop(fiber, request));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::PromoteMirror& request) {
+    const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
+    return audited(caller, "promote mirror", name, mirrors_.promote(fiber, request));
+}
+
+Result<std::string> ImportHandler::authorize(Caller& caller, TopicId topic_id) const {
+    const Topic& topic = *MORTAR_TRY(view_.find(topic_id));
+    // The caller may not know the name.
+    MORTAR_TRY(caller.require(may_import(caller, topic.name) && !topic.is_internal(),
+                              "import into topic", std::to_string(topic_id.value)));
+    return topic.name;
+}
+
+}  // namespace mortar

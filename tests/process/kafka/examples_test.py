@@ -4,21 +4,15 @@
 import json
 
 import install_clients
-from confluent_case import ConfluentCase, kafka
+from confluent_case import kafka
+from example_case import ExampleCase
 from kafka_case import PATIENCE_S, main
 
 WORDS = ("apple", "pear", "plum")
 PARTITION_COUNT = 4
 
 
-class Examples(ConfluentCase):
-    patience_s = 240
-
-    def run_example(self, example, *arguments):
-        java = install_clients.java(self.installed(install_clients.example_class_path, example), "-Xmx768m", f"-Djava.io.tmpdir={self.root}")
-        return self.background(f"{example}{len(self.programs)}", "env", "-C", self.root, f"BOOTSTRAP={self.cluster.bootstrap}",
-                               "SPARK_LOCAL_IP=127.0.0.1", *java, *arguments)
-
+class Examples(ExampleCase):
     def send_words(self, repeats):
         self.produce("words", [{"value": word, "partition": number % PARTITION_COUNT} for number in range(repeats) for word in WORDS],
                      enable_idempotence=True)
@@ -34,13 +28,13 @@ class Examples(ConfluentCase):
         self.wait_until(has_arrived, f"a count of {expected}")
         return [int(line.split()[1]) for line in lines]
 
-    def count_words(self, example, is_checkpointed):
+    def count_words(self, example, is_checkpointed, *arguments):
         cluster = self.start(3)
         cluster.create_topic("words", PARTITION_COUNT)
         cluster.create_topic("counts")
         reader = self.consumer(enable_auto_commit=False)
         reader.assign([kafka.TopicPartition("counts", 0, 0)])
-        command = (example, "WordCount", cluster.bootstrap, "checkpoints")
+        command = (example, "WordCount", cluster.bootstrap, "checkpoints", *arguments)
 
         self.send_words(100)
         job = self.run_example(*command)
@@ -66,12 +60,9 @@ class Examples(ConfluentCase):
     def test_flink(self):
         def is_checkpointed(record_count):
             """Flink commits the offsets of a checkpoint when it is complete."""
-            consumer = self.consumer("word-count")
-            offsets = consumer.committed([kafka.TopicPartition("words", partition) for partition in range(PARTITION_COUNT)], PATIENCE_S)
-            consumer.close()
-            return sum(each.offset for each in offsets) == record_count
+            return sum(self.committed_offsets("word-count", "words", PARTITION_COUNT)) == record_count
 
-        self.count_words("flink", is_checkpointed)
+        self.count_words("flink", is_checkpointed, "AT_LEAST_ONCE")
 
     def test_spark(self):
         def is_checkpointed(record_count):

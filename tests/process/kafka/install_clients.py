@@ -133,7 +133,7 @@ DRIVER_COMMANDS = {
 
 def main():
     status = 0
-    examples = {name: functools.partial(example_class_path, name) for name in ("connect", "flink", "spark")}
+    examples = {name: functools.partial(example_class_path, name) for name in ("connect", "flink", "spark", "streams")}
     for name, prepare in {**DRIVER_COMMANDS, "tools": tools_class_path, "broker": broker_class_path, **examples}.items():
         try:
             prepare()

@@ -18,8 +18,8 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 public final class WordCount {
     public static void main(String[] arguments) throws Exception {
-        if (arguments.length != 2) {
-            System.err.println("usage: WordCount BOOTSTRAP_SERVERS CHECKPOINT_DIRECTORY");
+        if (arguments.length != 2 && arguments.length != 3) {
+            System.err.println("usage: WordCount BOOTSTRAP_SERVERS CHECKPOINT_DIRECTORY [AT_LEAST_ONCE]");
             System.exit(2);
         }
         var words = KafkaSource.<String>builder()
@@ -35,8 +35,8 @@ public final class WordCount {
                 .setTopic("counts")
                 .setValueSerializationSchema(new SimpleStringSchema())
                 .build())
-            // EXACTLY_ONCE needs transactions, which MortarMQ does not have.
-            .setDeliveryGuarantee(DeliveryGuarantee.AT_LEAST_ONCE)
+            .setDeliveryGuarantee(arguments.length == 3 ? DeliveryGuarantee.valueOf(arguments[2]) : DeliveryGuarantee.EXACTLY_ONCE)
+            .setTransactionalIdPrefix("word-count")
             .build();
 
         var flink = StreamExecutionEnvironment.getExecutionEnvironment(configuration(Path.of(arguments[1])));

@@ -159,6 +159,7 @@ void Inbound::on_message(const Received& message) {
     Incoming incoming{&rules_[static_cast<std::size_t>(rule - in.data())].backlog,
                       message.ack_id,
                       {fill_key(rule->key, message.topic), std::string(message.payload)}};
+    if (incoming.message.key.empty()) incoming.keyless_from = message.topic;
     if (rule->headers) {
         std::vector<wire::Header> headers =
             mqtt_headers(message.topic, message.qos, message.retain);
@@ -181,10 +182,23 @@ void Inbound::divert(const InRule* rule, const Received& message) {
                           {{"mqtt_topic", std::string(message.topic)},
                            {"bytes", std::to_string(message.payload.size())},
                            {"fallback_topic", topic}});
-    const auto diverted = std::make_shared<Diverted>(Diverted{FallbackMessage(
-        rule == nullptr ? "no_rule" : "too_large", message.topic, message.payload)});
+    enqueue_fallback({rule == nullptr ? "no_rule" : "too_large", message.topic, message.payload},
+                     message.ack_id);
+}
+
+// A compacted topic refuses it, and retries would block the messages behind it.
+void Inbound::divert_keyless(const Incoming& incoming) {
+    context_.env.log.warn("bridge_no_key", {{"mqtt_topic", incoming.keyless_from},
+                                            {"fallback_topic", context_.config.fallback_topic}});
+    ++incoming.backlog->progress;
+    incoming.backlog->unstored.erase(incoming.number);
+    enqueue_fallback({"no_key", incoming.keyless_from, incoming.message.value}, incoming.ack_id);
+}
+
+void Inbound::enqueue_fallback(FallbackMessage message, std::uint64_t ack_id) {
+    const auto diverted = std::make_shared<Diverted>(Diverted{std::move(message)});
     for (std::size_t part = 0; part < diverted->message.part_count(); ++part)
-        enqueue(topic, {&fallback_, message.ack_id, {}, diverted, part});
+        enqueue(context_.config.fallback_topic, {&fallback_, ack_id, {}, diverted, part});
 }
 
 void Inbound::enqueue(const std::string& topic, Incoming incoming) {
@@ -231,6 +245,13 @@ void Inbound::on_stored(const std::string& topic, Lane& lane,
     --lane.in_flight;
     if (!stored.ok()) {
         if (context_.is_closing) return;
+        // The code depends on the version of the protocol.
+        if (!incoming->keyless_from.empty() &&
+            (stored.is(ErrorCode::INVALID_HEADERS) || stored.is(ErrorCode::INVALID_TOPIC))) {
+            divert_keyless(*incoming);
+            lane.changed.notify_one();
+            return;
+        }
         if (!std::exchange(lane.needs_pause, true))
             context_.refuse("store in " + topic, stored.error());
         lane.is_refused = true;

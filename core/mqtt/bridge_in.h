@@ -47,7 +47,8 @@ class Inbound {
         client::Outgoing message = {};
         std::shared_ptr<Diverted> diverted = nullptr;
         std::size_t part = 0;
-        std::uint64_t number = 0;  // in the order of arrival
+        std::uint64_t number = 0;       // in the order of arrival
+        std::string keyless_from = {};  // the MQTT topic of a message without a key
     };
     // The queue of one MortarMQ topic.
     struct Lane {
@@ -70,6 +71,8 @@ class Inbound {
     bool is_subscribed(std::size_t rule) const;
     bool should_store(const InRule* rule, const Received& message);
     void divert(const InRule* rule, const Received& message);
+    void divert_keyless(const Incoming& incoming);
+    void enqueue_fallback(FallbackMessage message, std::uint64_t ack_id);
     void enqueue(const std::string& topic, Incoming incoming);
     void store_all(Fiber& fiber, const std::string& topic, Lane& lane);
     void on_stored(const std::string& topic, Lane& lane, const std::shared_ptr<Incoming>& incoming,

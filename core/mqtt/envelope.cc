@@ -32,6 +32,7 @@ std::string json_envelope(const client::Message& message) {
     }
     writer.end_array();
     write_text_or_hex(writer, "value", message.value);
+    if (message.is_tombstone) writer.key("tombstone").boolean(true);
     writer.end_object();
     return text;
 }

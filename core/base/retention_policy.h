@@ -15,7 +15,8 @@ struct RetentionPolicy {
     // The two limits also remove messages that a group has not settled, or has parked.
     bool drops_unsettled = false;
 
-    bool keeps_everything() const { return max_age_ms == 0 && max_bytes == 0 && !when_settled; }
+    bool has_limit() const { return max_age_ms != 0 || max_bytes != 0; }
+    bool keeps_everything() const { return !has_limit() && !when_settled; }
     bool operator==(const RetentionPolicy&) const = default;
 };
 

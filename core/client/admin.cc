@@ -184,6 +184,30 @@ Result<void> add_partitions(Fiber& fiber, const ClientEnv& env, Link& link, std:
     return {};
 }
 
+Result<void> configure(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
+                       std::optional<bool> compacts, const TopicSettings& settings,
+                       MonoTime deadline) {
+    if (settings_bytes(settings) > TOPIC_SETTINGS_BYTES_MAX)
+        return make_error(
+            ErrorCode::INVALID_ARGUMENT,
+            fmt::format("the settings of a topic take at most {} bytes", TOPIC_SETTINGS_BYTES_MAX));
+    // An older broker would call the request malformed.
+    const wire::ManageResult described =
+        MORTAR_TRY(manage(fiber, env, link, name, {wire::ManageAction::DESCRIBE}, deadline));
+    if (!Features(described.format).compaction) {
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          fmt::format("compaction and topic settings need storage format 4, and "
+                                      "this cluster is at format {}",
+                                      described.format));
+    }
+    wire::Manage request{.action = wire::ManageAction::CONFIGURE, .settings = settings};
+    if (compacts) request.fields = *compacts ? wire::CONFIGURE_COMPACT : wire::CONFIGURE_NO_COMPACT;
+    const Result<wire::ManageResult> result = manage(fiber, env, link, name, request, deadline);
+    if (result.is(ErrorCode::OUT_OF_RANGE))
+        return make_error(ErrorCode::INVALID_ARGUMENT, result.error().detail);
+    return result.ok() ? Result<void>() : result.error();
+}
+
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                           MonoTime deadline) {
     MORTAR_TRY(check_name("group", name));

@@ -62,6 +62,11 @@ Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link
 // Grows the topic to `total` partitions; OK too if it has that many. TOPIC_EXISTS_MISMATCH if it has more. UPGRADE_REQUIRED as above.
 Result<void> add_partitions(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                             std::uint16_t total, MonoTime deadline);
+// Turns compaction on or off if `compacts` is given, and changes settings; an empty value restores the default. INVALID_ARGUMENT for an
+// invalid setting. UPGRADE_REQUIRED as above.
+Result<void> configure(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
+                       std::optional<bool> compacts, const TopicSettings& settings,
+                       MonoTime deadline);
 // GROUP_EXISTS_MISMATCH while it has members; UNKNOWN_TOPIC when there is none.
 Result<void> delete_group(Fiber& fiber, const ClientEnv& env, Link& link, std::string_view name,
                           MonoTime deadline);

@@ -23,9 +23,7 @@ Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& meta
     if (const auto* creation = std::get_if<TopicCreation>(&call))
         return topics.create(fiber, *creation);
     if (const auto* used = std::get_if<CreateByUse>(&call)) {
-        const auto declared = term.declared_counts.find(used->topic);
-        const Result<TopicReceipt> created = topics.create(
-            fiber, {used->topic, declared == term.declared_counts.end() ? 0U : declared->second});
+        const Result<TopicReceipt> created = topics.create(fiber, {used->topic});
         if (!created.ok() && !created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) return created.error();
     } else if (const auto* set = std::get_if<SetRetention>(&call)) {
         const Topic* topic = metadata.catalog().find_topic(set->topic);

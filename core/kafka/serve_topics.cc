@@ -12,7 +12,6 @@ using GrownTopic = CreatePartitionsRequest::Topic;
 
 // A response lists the settings of so many topics. Kafka creates no more in one request.
 constexpr std::size_t DESCRIBED_CREATION_COUNT_MAX = 10'000;
-constexpr std::size_t DECLARED_TOPIC_COUNT_MAX = 10'000;
 constexpr std::int16_t FIRST_CREATION_WITH_SETTINGS = 5;
 // Clients wait this long for a response, even if their request names a shorter timeout.
 constexpr Duration ADMIN_PATIENCE_MIN = seconds(30);
@@ -64,17 +63,6 @@ Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& p
     return {};
 }
 
-bool asks_for_compaction(const SettingChange& setting) {
-    return setting.name == "cleanup.policy" && setting.value.find("compact") != std::string::npos;
-}
-
-// Clients send CreateTopics to the leader, which also creates all topics that are created by use.
-void remember_declared_count(const Node& node, const std::string& name, std::uint16_t count) {
-    const Result<std::shared_ptr<Term>> term = node.terms.enter();
-    if (term.ok() && (*term)->declared_counts.size() < DECLARED_TOPIC_COUNT_MAX)
-        (*term)->declared_counts[name] = count;
-}
-
 Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTopic& topic,
                     CreateTopicsResponse::Topic& result, TopicSettings& stored) {
     const FoundTopic found = call.find_topic(topic.name, Right::CREATE);
@@ -93,11 +81,7 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
     if (status.ok()) status = parse_settings(topic.configs, settings);
     if (!status.ok()) return status;
     Result<ChangedSettings> preview = preview_settings(call.node, {}, settings, partition_count);
-    if (!preview.ok()) {
-        if (!request.validate_only && std::ranges::any_of(settings.list, asks_for_compaction))
-            remember_declared_count(call.node, found.native_name, partition_count);
-        return controller_status(preview.error());
-    }
+    if (!preview.ok()) return controller_status(preview.error());
     if (!request.validate_only) {
         const Result<CallOutcome> created = call.node.controller.change(
             call.fiber, TopicCreation{found.native_name, partition_count, std::move(settings)},

@@ -16,7 +16,7 @@ constexpr std::int64_t RAISED_MESSAGE_BYTES_MIN = 1'000'000;
 
 // The settings of a broker that give a topic's defaults.
 constexpr std::array<std::pair<std::string_view, std::string_view>, 6> BROKER_SYNONYMS = {{
-    {"cleanup.policy", "log.cleanup.policy"},
+    {SETTING_CLEANUP_POLICY, "log.cleanup.policy"},
     {SETTING_BATCH_BYTES, "message.max.bytes"},
     {SETTING_TIMESTAMP_TYPE, "log.message.timestamp.type"},
     {SETTING_IN_SYNC_REPLICAS, "min.insync.replicas"},
@@ -80,6 +80,8 @@ std::vector<DescribedConfig> broker_settings(const Config& config) {
         ConfigType::BOOLEAN);
     add("delete.topic.enable", "true", ConfigType::BOOLEAN);
     add_number("default.replication.factor", config.peers.size());
+    add_number("transaction.max.timeout.ms", config.kafka_transaction_timeout_ms_max);
+    add_number("transactional.id.expiration.ms", config.kafka_transactional_id_expiration_ms);
     add_number("group.consumer.heartbeat.interval.ms", config.kafka_consumer_heartbeat_interval_ms);
     add_number("group.consumer.session.timeout.ms", config.kafka_consumer_session_timeout_ms);
     add_number("group.initial.rebalance.delay.ms", config.kafka_initial_rebalance_delay_ms);
@@ -136,7 +138,9 @@ Result<ChangedSettings> preview_settings(const Node& node, const TopicSettings& 
     ChangedSettings changed = MORTAR_TRY(change_settings(current, changes, partition_count));
     if (node.catalog().features().topic_settings) return changed;
     for (const auto& setting : changed.settings) {
-        if (needs_storing(RecordRules(TopicSettings{setting}), node.config))
+        const TopicSettings alone{setting};
+        if (cleanup_policy(alone) != CleanupPolicy{} ||
+            needs_storing(RecordRules(alone), node.config))
             return invalid_setting(
                 setting.first,
                 "needs storage format 4 for this value: run mortarmq cluster upgrade");

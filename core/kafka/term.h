@@ -3,7 +3,8 @@
 // Errors:   those of Gate::check.
 #pragma once
 
-#include "core/kafka/coordinator.h"
+#include "core/kafka/producer_ids.h"
+#include "core/kafka/transaction_coordinator.h"
 #include "core/replica/node.h"
 #include "core/session/gate.h"
 
@@ -18,11 +19,18 @@ struct NodeParts {
     PartitionTable& partitions;
     TopicKeeper& keeper;
     Journal& journal;
+    const PromiseStore& promises;
+};
+
+struct TermOptions {
+    Coordinator::Options groups;
+    TransactionOptions transactions;
+    std::uint64_t node_index = 0;  // among the cluster's nodes
 };
 
 struct Term {
     Term(const NodeParts& node, Serving& services, RetentionService& retention_service,
-         const Coordinator::Options& options);
+         const TermOptions& options, std::function<std::int64_t()> new_producer_id);
 
     // False until a new leader has committed what it inherited. The end of the range may then be below one that consumers have seen.
     bool knows_end(const TopicView::Range& range) const {
@@ -35,20 +43,20 @@ struct Term {
     TopicView view;
     TopicReader reader;
     Coordinator coordinator;
+    TransactionCoordinator transactions;
     Event ended;
-    // The partition counts of topics that were refused because they asked for compaction, by native name. MirrorMaker and Spring
-    // go on to use such a topic, and need it to have those partitions.
-    std::map<std::string, std::uint16_t> declared_counts;
 };
 
 class Terms final : public TermListener {
   public:
-    Terms(const NodeParts& node, Coordinator::Options options, bool has_listener = true);
+    Terms(const NodeParts& node, TermOptions options, bool has_listener = true);
 
     // Only while this node holds the lease.
     Result<std::shared_ptr<Term>> enter() const;
     // Null while this node does not lead. Valid until the next suspension.
     const Term* current() const { return node_.gate.serving() == nullptr ? nullptr : term_.get(); }
+    // On any node.
+    std::int64_t new_producer_id() { return producer_ids_.next(node_.env.clock.wall_unix_ms()); }
 
     void on_term_started(Serving& serving, RetentionService& retention, Group& fibers) override;
     void on_term_ended() override;
@@ -56,7 +64,8 @@ class Terms final : public TermListener {
 
   private:
     NodeParts node_;
-    Coordinator::Options options_;
+    TermOptions options_;
+    ProducerIds producer_ids_;
     bool has_listener_;
     std::unique_ptr<Term> term_;
 };

@@ -7,9 +7,6 @@
 namespace mortar {
 namespace {
 
-// A longer age would overflow the broker's clock, and counts as no limit.
-constexpr std::uint64_t RETENTION_MS_MAX = std::uint64_t{100} * 365 * 86'400'000;
-
 Result<void> check_settings_size(std::size_t bytes) {
     if (bytes <= TOPIC_SETTINGS_BYTES_MAX) return {};
     return make_error(ErrorCode::INVALID_CONFIG, "the settings of a topic take at most " +
@@ -49,9 +46,10 @@ Result<void> apply_setting(TopicSettings& settings, const SettingChange& change)
 }
 
 Result<void> check_together(const TopicSettings& settings) {
-    if (number_setting(settings, "min.compaction.lag.ms").value_or(0) >
-        number_setting(settings, "max.compaction.lag.ms").value_or(INT64_MAX))
-        return invalid_setting("min.compaction.lag.ms", "must not exceed max.compaction.lag.ms");
+    if (number_setting(settings, SETTING_MIN_COMPACTION_LAG_MS).value_or(0) >
+        number_setting(settings, SETTING_MAX_COMPACTION_LAG_MS).value_or(INT64_MAX))
+        return invalid_setting(SETTING_MIN_COMPACTION_LAG_MS,
+                               "must not exceed max.compaction.lag.ms");
     return check_settings_size(settings_bytes(settings));
 }
 
@@ -74,14 +72,21 @@ Result<ChangedSettings> change_settings(const TopicSettings& current, const Sett
         MORTAR_TRY(check_settings_size(requested_bytes));
         MORTAR_TRY(apply_setting(changed.settings, change));
     }
+    // It tells readers that the topic may have gaps.
+    if (const auto origin = current.find(SETTING_MIRROR_PROMOTED); origin != current.end())
+        changed.settings.insert(*origin);
     MORTAR_TRY(check_together(changed.settings));
-    const auto is_changed = [&changes](std::string_view name) {
-        return changes.replaces_all ||
+    if (!cleanup_policy(changed.settings).deletes) {
+        changed.retention = {.max_age_ms = 0, .max_bytes = 0, .drops_unsettled = false};
+        return changed;
+    }
+    const auto is_changed = [&](std::string_view name) {
+        return changes.replaces_all || !cleanup_policy(current).deletes ||
                std::ranges::count(changes.list, name, &SettingChange::name) > 0;
     };
     if (is_changed(SETTING_RETENTION_MS))
-        changed.retention.max_age_ms = policy_limit(
-            number_setting(changed.settings, SETTING_RETENTION_MS), 1, RETENTION_MS_MAX);
+        changed.retention.max_age_ms =
+            policy_limit(number_setting(changed.settings, SETTING_RETENTION_MS), 1, SETTING_MS_MAX);
     if (is_changed(SETTING_RETENTION_BYTES))
         changed.retention.max_bytes = policy_limit(
             number_setting(changed.settings, SETTING_RETENTION_BYTES), partition_count, INT64_MAX);
@@ -93,6 +98,17 @@ RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionCha
             change.max_bytes.value_or(policy.max_bytes),
             change.when_settled.value_or(policy.when_settled),
             change.drops_unsettled.value_or(policy.drops_unsettled)};
+}
+
+TopicSettings with_cleanup(TopicSettings settings, bool compacts, const RetentionPolicy& policy) {
+    if (!cleanup_policy(settings).deletes) {
+        settings.erase(SETTING_RETENTION_MS);
+        settings.erase(SETTING_RETENTION_BYTES);
+    }
+    settings.erase(SETTING_CLEANUP_POLICY);
+    if (compacts)
+        settings[SETTING_CLEANUP_POLICY] = policy.has_limit() ? "compact,delete" : "compact";
+    return settings;
 }
 
 TopicSettings with_retention(TopicSettings stored, const RetentionPolicy& policy,

@@ -19,6 +19,10 @@ Result<ChangedSettings> change_settings(const TopicSettings& current, const Sett
 
 RetentionPolicy changed_policy(const RetentionPolicy& policy, const RetentionChange& change);
 
+// For a native change, which names the limits that are to apply: sets cleanup.policy to match them, and drops the retention
+// settings that it ignored until now.
+TopicSettings with_cleanup(TopicSettings settings, bool compacts, const RetentionPolicy& policy);
+
 // Adds the limits that were set natively, or before storage format 4.
 TopicSettings with_retention(TopicSettings stored, const RetentionPolicy& policy,
                              std::uint16_t partition_count);

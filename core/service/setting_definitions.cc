@@ -22,7 +22,8 @@ constexpr SettingDefinition choice(std::string_view name, std::string_view defau
 }
 
 constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
-    enforced({"cleanup.policy", SettingType::LIST, "delete"}, "Only delete is supported."),
+    enforced({SETTING_CLEANUP_POLICY, SettingType::LIST, "delete"},
+             "compact keeps the last record of each key. delete applies the retention limits."),
     enforced({"compression.gzip.level", SettingType::INT, "-1", -1, 9},
              "The level if compression.type is gzip."),
     enforced({"compression.lz4.level", SettingType::INT, "9", 1, 17},
@@ -32,7 +33,8 @@ constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
         "The codec in which storage format 4 keeps the batches of Kafka producers."),
     enforced({"compression.zstd.level", SettingType::INT, "3", -131072, 22},
              "The level if compression.type is zstd."),
-    {"delete.retention.ms", SettingType::LONG, "86400000"},
+    enforced({SETTING_DELETE_RETENTION_MS, SettingType::LONG, "86400000"},
+             "How long a tombstone stays after it was first compacted."),
     {"errors.deadletterqueue.group.enable", SettingType::BOOLEAN, "false"},
     {"file.delete.delay.ms", SettingType::LONG, "60000"},
     {"flush.messages", SettingType::LONG, LARGEST_LONG, 1},
@@ -42,7 +44,8 @@ constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
     {"leader.replication.throttled.replicas", SettingType::LIST, ""},
     {"local.retention.bytes", SettingType::LONG, "-2", -2},
     {"local.retention.ms", SettingType::LONG, "-2", -2},
-    {"max.compaction.lag.ms", SettingType::LONG, LARGEST_LONG, 1},
+    enforced({SETTING_MAX_COMPACTION_LAG_MS, SettingType::LONG, LARGEST_LONG, 1},
+             "The age of an uncompacted record at which compaction starts in any case."),
     enforced({SETTING_DECOMPRESSED_BYTES, SettingType::INT, "2147483639", 1, 2147483639},
              "The largest record in a compressed batch."),
     enforced({SETTING_BATCH_BYTES, SettingType::INT},
@@ -57,8 +60,10 @@ constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
              "The default of both timestamp bounds, as in Kafka 3."),
     enforced(choice(SETTING_TIMESTAMP_TYPE, "CreateTime", "CreateTime, LogAppendTime"),
              "Whether a record gets the producer's time or the leader's."),
-    {"min.cleanable.dirty.ratio", SettingType::RATIO, "0.5"},
-    {"min.compaction.lag.ms", SettingType::LONG, "0"},
+    enforced({SETTING_DIRTY_RATIO, SettingType::RATIO, "0.5"},
+             "The share of uncompacted bytes at which compaction starts."),
+    enforced({SETTING_MIN_COMPACTION_LAG_MS, SettingType::LONG, "0"},
+             "How long a record is safe from compaction."),
     enforced({SETTING_IN_SYNC_REPLICAS, SettingType::INT, std::nullopt, 1},
              "With fewer nodes in sync, acks=all is refused. A majority syncs every record."),
     {"preallocate", SettingType::BOOLEAN, "false"},
@@ -72,10 +77,12 @@ constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
     enforced({SETTING_RETENTION_MS, SettingType::LONG, "-1", -1},
              "The age at which records are removed. -1: no limit."),
     // The minimum is that of Kafka 3, so that its topics can be copied.
-    {"segment.bytes", SettingType::INT, "1073741824", 14},
+    enforced({SETTING_SEGMENT_BYTES, SettingType::INT, "1073741824", 14},
+             "Compaction waits for this many new bytes, and at most for 1 MiB."),
     {"segment.index.bytes", SettingType::INT, "10485760", 4},
     {"segment.jitter.ms", SettingType::LONG, "0"},
-    {"segment.ms", SettingType::LONG, "604800000", 1},
+    enforced({SETTING_SEGMENT_MS, SettingType::LONG, "604800000", 1},
+             "How long compaction waits for enough new bytes."),
     {"unclean.leader.election.enable", SettingType::BOOLEAN, "false"},
 });
 static_assert(std::ranges::is_sorted(SETTING_DEFINITIONS, {}, &SettingDefinition::name));
@@ -160,8 +167,12 @@ bool names_replica(std::string_view item) {
 
 // What a type and a range cannot say.
 Result<void> check_special_value(std::string_view name, std::string_view value) {
-    if (name == "cleanup.policy" && value != "delete")
-        return invalid_setting(name, "can only be delete in MortarMQ, which has no compaction");
+    const auto is_policy = [](std::string_view item) {
+        return item == "compact" || item == "delete";
+    };
+    if (name == SETTING_CLEANUP_POLICY &&
+        !std::ranges::all_of(split_setting_list(value), is_policy))
+        return invalid_setting(name, "must be compact, delete or compact,delete");
     if (name == "remote.storage.enable" && value != "false")
         return invalid_setting(name, "can only be false in MortarMQ, which has no tiered storage");
     if (name == "compression.gzip.level" && value == "0")

@@ -6,6 +6,7 @@
 #include <span>
 #include <vector>
 
+#include "core/base/cleanup_policy.h"
 #include "core/base/result.h"
 #include "core/base/topic_settings.h"
 

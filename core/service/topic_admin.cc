@@ -10,6 +10,18 @@ TopicReceipt receipt_for(const Topic& topic, bool is_new = false) {
     return {topic.topic_id, topic.partition_count, topic.created_by, is_new};
 }
 
+Result<ChangedSettings> reconfigured(const Topic& topic, const TopicConfiguration& configuration) {
+    const RetentionPolicy& policy = topic.retention.policy;
+    const std::uint16_t count = topic.partition_count;
+    const TopicSettings base = configuration.compacts
+                                   ? with_cleanup(topic.settings, *configuration.compacts, policy)
+                                   : topic.settings;
+    ChangedSettings changed = MORTAR_TRY(change_settings(base, configuration.settings, count));
+    if (cleanup_policy(changed.settings).deletes) return changed;
+    // Native limits become settings, which apply again once cleanup.policy has `delete`.
+    return change_settings(with_retention(base, policy, count), configuration.settings, count);
+}
+
 }  // namespace
 
 Result<void> check_creation(const TopicCreation& creation) {
@@ -98,8 +110,13 @@ Result<void> TopicAdmin::alter(Fiber& fiber, const TopicAlteration& alteration) 
         const Topic* topic = current.find_topic(alteration.topic_id);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
         if (topic->cleanup.is_mirror) return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
-        return MutationBody(RetentionSet{
-            topic->topic_id, changed_policy(topic->retention.policy, alteration.retention)});
+        const RetentionPolicy policy =
+            changed_policy(topic->retention.policy, alteration.retention);
+        if (topic->cleanup.deletes || !policy.has_limit())
+            return MutationBody(RetentionSet{topic->topic_id, policy});
+        return MutationBody(
+            TopicConfigured{topic->topic_id, policy,
+                            with_cleanup(topic->settings, topic->cleanup.compacts, policy)});
     };
     MORTAR_TRY(metadata_.propose(fiber, make));
     retention().on_policy_changed(alteration.topic_id);
@@ -111,8 +128,7 @@ Result<void> TopicAdmin::configure(Fiber& fiber, const TopicConfiguration& confi
         const Topic* topic = current.find_topic(configuration.topic_id);
         if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
         if (topic->cleanup.is_mirror) return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
-        ChangedSettings changed = MORTAR_TRY(
-            change_settings(topic->settings, configuration.settings, topic->partition_count));
+        ChangedSettings changed = MORTAR_TRY(reconfigured(*topic, configuration));
         return MutationBody(TopicConfigured{
             topic->topic_id, changed_policy(topic->retention.policy, changed.retention),
             std::move(changed.settings)});

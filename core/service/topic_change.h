@@ -47,6 +47,8 @@ struct TopicAlteration {
 struct TopicConfiguration {
     TopicId topic_id;
     SettingChanges settings = {};
+    // Of a native request: turns compaction on or off, and keeps the limits. It is applied before the settings.
+    std::optional<bool> compacts = {};
 };
 
 struct TopicGrowth {

@@ -17,6 +17,21 @@ RetentionChange retention_change(const wire::Manage& request) {
     return change;
 }
 
+Result<void> configure_topic(Fiber& fiber, TopicAdmin& topics, TopicId topic_id,
+                             const wire::Manage& request) {
+    using Operation = SettingChange::Operation;
+    TopicConfiguration configuration{topic_id};
+    if (request.fields != 0) configuration.compacts = request.fields == wire::CONFIGURE_COMPACT;
+    for (const auto& [name, value] : request.settings)
+        configuration.settings.list.push_back(
+            {name, value, value.empty() ? Operation::DELETE : Operation::SET});
+    Result<void> done = topics.configure(fiber, configuration);
+    // The native protocol has no code for a bad setting.
+    if (done.is(ErrorCode::INVALID_CONFIG))
+        return make_error(ErrorCode::OUT_OF_RANGE, done.error().detail);
+    return done;
+}
+
 }  // namespace
 
 Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
@@ -36,6 +51,8 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     result.topic_id = topic->topic_id;
     if (request.action == wire::ManageAction::ALTER) {
         MORTAR_TRY(topics_.alter(fiber, {result.topic_id, retention_change(request)}));
+    } else if (request.action == wire::ManageAction::CONFIGURE) {
+        MORTAR_TRY(configure_topic(fiber, topics_, result.topic_id, request));
     } else if (request.action == wire::ManageAction::ADD_PARTITIONS) {
         MORTAR_TRY(topics_.grow(fiber, {result.topic_id, request.partition_total}));
     } else if (request.action == wire::ManageAction::PURGE) {

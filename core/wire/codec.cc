@@ -24,6 +24,24 @@ void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
     to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
 }
 
+TopicSettings read_settings(FieldReader& in) {
+    ByteReader reader(
+        in.bytes("settings", in.length<std::uint16_t>("settings_len", TOPIC_SETTINGS_BYTES_MAX)));
+    TopicSettings settings = decode_settings(reader);
+    if (!reader.finished()) in.fail("settings", "have a wrong length, or are not sorted by name");
+    return settings;
+}
+
+// Empty unless it is a CONFIGURE.
+ByteVector settings_tail(const Declare& declare) {
+    ByteVector tail;
+    if (!declare.manage || declare.manage->action != ManageAction::CONFIGURE) return tail;
+    ByteWriter writer(tail);
+    writer.u16(length16(settings_bytes(declare.manage->settings), TOPIC_SETTINGS_BYTES_MAX));
+    encode_settings(writer, declare.manage->settings);
+    return tail;
+}
+
 bool has_kafka_fields(const Pub& pub) {
     return pub.properties && (pub.flags & PUB_FLAG_KAFKA) != 0;
 }
@@ -127,7 +145,7 @@ Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
         Manage& manage = declare.manage.emplace();
-        manage.action = in.one_of("action", ManageAction::GIVE_UP);
+        manage.action = in.one_of("action", ManageAction::CONFIGURE);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
         if (manage.action == ManageAction::ADD_PARTITIONS)
@@ -135,6 +153,10 @@ Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
         if (is_about_loss(manage.action)) {
             manage.partition = in.id<PartitionIndex>("partition");
             manage.lost_through = in.id<Sequence>("lost_through");
+        }
+        if (manage.action == ManageAction::CONFIGURE) {
+            if (manage.fields > CONFIGURE_NO_COMPACT) in.fail("fields", "must be 0, 1 or 2");
+            manage.settings = read_settings(in);
         }
         // Released brokers ignore the fields of a PURGE, so a client may have sent any without bounds.
         const bool has_bounds = manage.fields == PURGE_BOUNDED && in.remaining() > 0;
@@ -418,10 +440,11 @@ void encode(ByteVector& out, const Declare& declare) {
         bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
     const bool has_total = declare.manage && declare.manage->action == ManageAction::ADD_PARTITIONS;
     const bool has_loss = declare.manage && is_about_loss(declare.manage->action);
+    const ByteVector settings = settings_tail(declare);
     const TopicId meant(declare.partition_count);
     FrameWriter to(out, Op::DECLARE,
                    DECLARE_FIXED_BYTES + long_id_bytes(meant) + declare.topic.size() +
-                       (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes +
+                       (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes + settings.size() +
                        (has_total ? sizeof(std::uint16_t) : 0) +
                        (has_loss ? sizeof(std::uint16_t) + sizeof(std::uint64_t) : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
@@ -431,6 +454,7 @@ void encode(ByteVector& out, const Declare& declare) {
         to.code(declare.manage->action)
             .u8(bound_count > 0 ? PURGE_BOUNDED : declare.manage->fields);
         write_policy(to, declare.manage->policy);
+        if (!settings.empty()) to.bytes(settings);
         if (has_total) to.u16(declare.manage->partition_total);
         if (has_loss) to.id(declare.manage->partition).id(declare.manage->lost_through);
         if (bound_count > 0) to.u16(length16(bound_count, UINT16_MAX));

@@ -14,6 +14,7 @@
 #include "core/base/bytes.h"
 #include "core/base/ids.h"
 #include "core/base/retention_policy.h"
+#include "core/base/topic_settings.h"
 #include "core/env/clock.h"
 
 namespace mortar::wire {
@@ -191,7 +192,8 @@ enum class ManageAction : std::uint8_t {
     RAISE_FORMAT = 3,
     ADD_PARTITIONS = 4,
     ASSESS_LOSS = 5,
-    GIVE_UP = 6
+    GIVE_UP = 6,
+    CONFIGURE = 7
 };
 constexpr bool is_about_loss(ManageAction action) {
     return action == ManageAction::ASSESS_LOSS || action == ManageAction::GIVE_UP;
@@ -201,6 +203,9 @@ inline constexpr std::uint8_t ALTER_MAX_AGE = 1 << 0;
 inline constexpr std::uint8_t ALTER_MAX_BYTES = 1 << 1;
 inline constexpr std::uint8_t ALTER_WHEN_SETTLED = 1 << 2;
 inline constexpr std::uint8_t ALTER_DROPS_UNSETTLED = 1 << 3;
+// In the `fields` of a CONFIGURE.
+inline constexpr std::uint8_t CONFIGURE_COMPACT = 1;
+inline constexpr std::uint8_t CONFIGURE_NO_COMPACT = 2;
 // In the `fields` of a PURGE: Manage::through follows.
 inline constexpr std::uint8_t PURGE_BOUNDED = 1 << 7;
 struct Manage {
@@ -213,6 +218,7 @@ struct Manage {
     // For ASSESS_LOSS and GIVE_UP. The latter confirms the removed_count that the former returned.
     PartitionIndex partition = {};
     Sequence lost_through = {};
+    TopicSettings settings = {};  // for CONFIGURE; an empty value restores the default
 };
 struct ManageResult {
     std::uint16_t format = 0;

@@ -41,6 +41,18 @@ void add_retention_options(cmdline::App& command, RetentionOptions& retention) {
                "let --max-age and --max-size also remove messages that a group has not settled");
 }
 
+void add_setting_options(cmdline::App& command, SettingOptions& settings) {
+    add_switch(command, "compact", settings.compacts,
+               "keep only the last message of each key; every new message then needs a key");
+    command
+        .add_option("--set", settings.assignments,
+                    "a topic setting by its Kafka name, such as delete.retention.ms=60000; an "
+                    "empty value restores the default; can be repeated")
+        ->type_name("NAME=VALUE")
+        ->allow_extra_args(false)
+        ->take_all();
+}
+
 void add_topics_create(cmdline::App& topics, Invocation& invocation) {
     cmdline::App& command = *topics.add_subcommand("create", "create a topic");
     TopicsCreate& create = bind_command(command, invocation, Access::CLIENT, topics_create);
@@ -52,16 +64,18 @@ void add_topics_create(cmdline::App& topics, Invocation& invocation) {
                     "number of partitions (default: the broker's partition_default_count)")
         ->range(1, 1024);
     add_retention_options(command, create.retention);
+    add_setting_options(command, create.settings);
     set_examples(command,
                  "  mortarmq topics create orders\n"
                  "  mortarmq topics create eu.orders --partitions 16\n"
                  "  mortarmq topics create logs --max-size 10GiB --drop-unsettled\n"
+                 "  mortarmq topics create users --compact\n"
                  "\nColumns: result (created, existed or mismatch), topic_id.\n");
 }
 
 void add_topics_alter(cmdline::App& topics, Invocation& invocation) {
-    cmdline::App& command =
-        *topics.add_subcommand("alter", "change a topic's retention, or add partitions");
+    cmdline::App& command = *topics.add_subcommand(
+        "alter", "change a topic's retention or settings, or add partitions");
     TopicsAlter& alter = bind_command(command, invocation, Access::DESTRUCTIVE, topics_alter);
     command.add_option("TOPIC", alter.name, "topic to change")->required();
     command
@@ -69,12 +83,14 @@ void add_topics_alter(cmdline::App& topics, Invocation& invocation) {
                     "add partitions until there are this many; they cannot be removed")
         ->range(1, 1024);
     add_retention_options(command, alter.retention);
+    add_setting_options(command, alter.settings);
     set_examples(
         command,
         "  mortarmq topics alter orders --max-age 7d --max-size 10GiB\n"
         "  mortarmq topics alter orders --max-age none --when-settled\n"
         "  mortarmq topics alter orders.dlq --max-age 30d\n"
         "  mortarmq topics alter orders --partitions 8\n"
+        "  mortarmq topics alter users --compact --set min.compaction.lag.ms=3600000\n"
         "\nOptions that are not given keep their value. Columns: result (altered), retention.\n");
 }
 

@@ -109,6 +109,7 @@ struct TopicsCreate {
     std::string name;
     std::uint16_t partition_count = 0;
     RetentionOptions retention;
+    SettingOptions settings;
 };
 int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments);
 
@@ -116,6 +117,7 @@ struct TopicsAlter {
     std::string name;
     std::uint16_t partition_count = 0;  // 0: unchanged
     RetentionOptions retention;
+    SettingOptions settings;
 };
 int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments);
 

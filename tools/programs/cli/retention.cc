@@ -88,13 +88,14 @@ void explain_purge(Fiber& fiber, const Session& session, const TopicsPurge& argu
 
 int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
     const RetentionOptions& given = arguments.retention;
-    if (given.fields() == 0 && arguments.partition_count == 0) {
+    if (given.fields() == 0 && arguments.partition_count == 0 && arguments.settings.is_empty()) {
         print_stderr(
             "mortarmq: nothing to change: give --partitions, --max-age, --max-size, "
-            "--[no-]when-settled "
-            "or --[no-]drop-unsettled\n");
+            "--[no-]when-settled, --[no-]drop-unsettled, --[no-]compact or --set\n");
         return EXIT_ARGUMENTS;
     }
+    const Result<TopicSettings> settings = arguments.settings.parse();
+    if (!settings.ok()) return report(settings.error());
     name_cluster(session);
     return with_link(fiber, session, [&](client::Link& link) {
         const auto manage = [&](const wire::Manage& request) {
@@ -112,6 +113,12 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
                     ? ""
                     : "; add --no-drop-unsettled to remove the last limit");
             return EXIT_ARGUMENTS;
+        }
+        if (!arguments.settings.is_empty()) {
+            const Result<void> configured = client::configure(
+                fiber, session.env, link, arguments.name, arguments.settings.compacts, *settings,
+                session.connect_deadline());
+            if (!configured.ok()) return report(configured.error());
         }
         if (arguments.partition_count != 0) {
             const Result<void> added =

@@ -7,6 +7,8 @@
 #include <vector>
 
 #include "core/base/quantity.h"
+#include "core/base/text_input.h"
+#include "core/service/setting_definitions.h"
 #include "core/wire/messages.h"
 #include "tools/programs/cli/text.h"
 
@@ -33,6 +35,29 @@ RetentionPolicy RetentionOptions::applied_to(RetentionPolicy policy) const {
     policy.when_settled = when_settled.value_or(policy.when_settled);
     policy.drops_unsettled = drops_unsettled.value_or(policy.drops_unsettled);
     return policy;
+}
+
+Result<TopicSettings> SettingOptions::parse() const {
+    const auto refuse = [](const std::string& why) {
+        return make_error(ErrorCode::INVALID_ARGUMENT, "--set: " + why);
+    };
+    TopicSettings settings;
+    for (const std::string_view text : assignments) {
+        const std::size_t at = text.find('=');
+        if (at == std::string_view::npos)
+            return refuse(fmt::format("'{}' is not NAME=VALUE", text));
+        const std::string name(trim_blanks(text.substr(0, at)));
+        const std::string_view value = trim_blanks(text.substr(at + 1));
+        const SettingDefinition* setting = find_setting(name);
+        if (setting == nullptr) return refuse(fmt::format("'{}' is not a topic setting", name));
+        const Result<std::string> canonical =
+            value.empty() ? Result<std::string>(std::string()) : canonical_value(*setting, value);
+        if (!canonical.ok()) return refuse(canonical.error().detail);
+        if (!settings.emplace(name, *canonical).second) return refuse(name + " is given twice");
+    }
+    if (compacts && settings.contains(SETTING_CLEANUP_POLICY))
+        return refuse("cleanup.policy excludes --compact and --no-compact");
+    return settings;
 }
 
 bool drops_without_limit(const RetentionPolicy& policy) {

@@ -4,8 +4,11 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "core/base/result.h"
 #include "core/base/retention_policy.h"
+#include "core/base/topic_settings.h"
 
 namespace mortar::cli {
 
@@ -19,6 +22,16 @@ struct RetentionOptions {
     // The wire::ALTER_ bits of the options that were given.
     std::uint8_t fields() const;
     RetentionPolicy applied_to(RetentionPolicy policy) const;
+};
+
+// --compact and --set.
+struct SettingOptions {
+    std::optional<bool> compacts;
+    std::vector<std::string> assignments;  // NAME=VALUE
+
+    bool is_empty() const { return !compacts && assignments.empty(); }
+    // The values as the broker stores them; an empty one stands for the default. INVALID_ARGUMENT.
+    Result<TopicSettings> parse() const;
 };
 
 // Such a policy does nothing today, and would drop messages by surprise once somebody adds a limit.

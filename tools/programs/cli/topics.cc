@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "core/client/admin.h"
+#include "core/client/queries.h"
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
@@ -21,8 +22,22 @@ void print_result(const Session& session, const std::string& result, std::uint32
 
 // The policy is a second request, which can fail after the topic was created.
 int set_first_policy(Fiber& fiber, Session& session, client::Link& link,
-                     const TopicsCreate& arguments, const client::TopicInfo& topic) {
+                     const TopicsCreate& arguments, const TopicSettings& settings,
+                     const client::TopicInfo& topic) {
     print_result(session, "created", topic.topic_id.value);
+    if (arguments.settings.compacts == true || !settings.empty()) {
+        const Result<void> configured =
+            client::configure(fiber, session.env, link, arguments.name, arguments.settings.compacts,
+                              settings, session.connect_deadline());
+        if (!configured.ok()) {
+            const int exit_code = report(configured.error());
+            print_stderr(
+                "mortarmq: {0} was created, but its options may not be set; set them with "
+                "`mortarmq topics alter {0}`\n",
+                arguments.name);
+            return exit_code;
+        }
+    }
     const RetentionPolicy policy = arguments.retention.applied_to({});
     if (policy.keeps_everything()) return EXIT_DONE;
     const Result<wire::ManageResult> altered =
@@ -41,9 +56,25 @@ int set_first_policy(Fiber& fiber, Session& session, client::Link& link,
     return exit_code;
 }
 
+// How an existing topic differs from the options, or empty.
+std::string find_difference(const wire::TopicDescription& topic, std::optional<bool> compacts,
+                            const TopicSettings& wanted) {
+    if (compacts && *compacts != cleanup_policy(topic.settings).compacts)
+        return *compacts ? "without compaction" : "with compaction";
+    for (const auto& [name, value] : wanted) {
+        const auto found = topic.settings.find(name);
+        if (found == topic.settings.end()) {
+            if (!value.empty()) return "without the setting " + name;
+        } else if (found->second != value) {
+            return fmt::format("with {}={}", name, found->second);
+        }
+    }
+    return {};
+}
+
 // `create` never changes an existing topic: a policy could remove messages that somebody relies on.
 int compare_policy(Fiber& fiber, Session& session, client::Link& link,
-                   const TopicsCreate& arguments, TopicId topic_id) {
+                   const TopicsCreate& arguments, const TopicSettings& settings, TopicId topic_id) {
     RetentionPolicy present;
     if (arguments.retention.fields() != 0) {
         const Result<wire::ManageResult> found =
@@ -53,13 +84,22 @@ int compare_policy(Fiber& fiber, Session& session, client::Link& link,
         if (!found.ok() && !found.is(ErrorCode::UPGRADE_REQUIRED)) return report(found.error());
         if (found.ok()) present = found->policy;
     }
-    const bool matches = arguments.retention.applied_to(present) == present;
+    std::string difference;
+    if (arguments.retention.applied_to(present) != present) {
+        difference = "with retention " + policy_text(present);
+    } else if (!arguments.settings.is_empty()) {
+        const Result<wire::TopicDescription> topic = client::describe_topic(
+            fiber, {session.env, link, session.connect_deadline()}, arguments.name);
+        if (!topic.ok()) return report(topic.error());
+        difference = find_difference(*topic, arguments.settings.compacts, settings);
+    }
+    const bool matches = difference.empty();
     print_result(session, matches ? "existed" : "mismatch", topic_id.value);
     if (matches) return EXIT_DONE;
     print_stderr(
-        "mortarmq: {0} exists with retention {1}, and was not changed; `mortarmq topics "
+        "mortarmq: {0} exists {1}, and was not changed; `mortarmq topics "
         "alter {0}` changes it\n",
-        arguments.name, policy_text(present));
+        arguments.name, displayable(difference));
     return EXIT_REFUSED;
 }
 
@@ -70,14 +110,17 @@ int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments)
         print_stderr("mortarmq: --drop-unsettled needs --max-age or --max-size\n");
         return EXIT_ARGUMENTS;
     }
+    const Result<TopicSettings> settings = arguments.settings.parse();
+    if (!settings.ok()) return report(settings.error());
     return with_link(fiber, session, [&](client::Link& link) {
         const MonoTime deadline = session.connect_deadline();
         Result<client::TopicInfo> created = client::create_topic(
             fiber, session.env, link, arguments.name, arguments.partition_count, deadline);
         if (created.ok()) {
             return created->existed
-                       ? compare_policy(fiber, session, link, arguments, created->topic_id)
-                       : set_first_policy(fiber, session, link, arguments, *created);
+                       ? compare_policy(fiber, session, link, arguments, *settings,
+                                        created->topic_id)
+                       : set_first_policy(fiber, session, link, arguments, *settings, *created);
         }
         if (created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) {
             Result<client::TopicInfo> found =

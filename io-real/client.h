@@ -148,6 +148,8 @@ struct OutgoingMessage {
     std::string key{};
     std::string value{};
     std::vector<MessageHeader> headers{};
+    // It deletes its key from a compacted topic, and has no value. UPGRADE_REQUIRED before storage format 4.
+    bool is_tombstone = false;
 };
 
 struct Message;
@@ -197,6 +199,7 @@ struct Message {
     // When the broker first stored it; 0 from a 0.1.0 broker.
     std::uint64_t timestamp_unix_ms = 0;
     std::vector<MessageHeader> headers{};
+    bool is_tombstone = false;  // or the dead letter of one
     // The value of the last header with this name, or nullptr.
     const std::string* header(const std::string& name) const;
 

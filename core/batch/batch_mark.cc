@@ -68,6 +68,14 @@ std::optional<KafkaFields> kafka_fields_of(const Record& record) {
     return fields;
 }
 
+bool is_tombstone(const Record& record) {
+    if (record.extensions.empty() || (record.kind == RecordKind::CLIENT && !record.value.empty()))
+        return false;
+    const std::optional<KafkaFields> fields = kafka_fields_of(record);
+    return (fields && fields->has_null_value) ||
+           find_extension(record, Extension::TOMBSTONE).has_value();
+}
+
 void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms) {
     std::array<std::byte, sizeof unix_ms> bytes{};
     store_be(bytes.data(), unix_ms);

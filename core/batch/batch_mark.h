@@ -30,6 +30,8 @@ void append_batch_mark(ByteVector& extensions, const BatchMark& mark, std::uint6
 std::optional<BatchMark> batch_mark_of(const Record& record);
 // Of a record that a Kafka producer wrote, or of a copy of one. Borrows from the record.
 std::optional<KafkaFields> kafka_fields_of(const Record& record);
+// A Kafka record with a null value, a native tombstone, or the dead letter of either.
+bool is_tombstone(const Record& record);
 
 // The event time of a record outside a batch is its own timestamp. It carries the latest one only if that is higher.
 void append_latest_event_time(ByteVector& extensions, std::uint64_t unix_ms);

@@ -18,6 +18,7 @@ enum class Extension : std::uint8_t {
     LONG_KEY = 7,
     KAFKA_COPY = 8,
     WRAPPED_VALUE = 9,
+    TOMBSTONE = 10,
     CHUNK_INDEX = 16,
 };
 

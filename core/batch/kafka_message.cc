@@ -80,6 +80,7 @@ Message message_of(Record record, ByteVector& buffer) {
                     record.value};
     if (!record.key.empty()) message.key = record.key;
     if (record.extensions.empty()) return message;
+    if (record.value.empty() && is_tombstone(record)) message.value.reset();
     if (const std::optional<KafkaFields> fields = kafka_fields_of(record)) {
         message.timestamp_unix_ms = fields->timestamp_unix_ms;
         message.has_append_time = fields->has_append_time;

@@ -453,6 +453,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.attempt = msg.attempt;
     message.is_last_attempt = (msg.flags & wire::MSG_FLAG_LAST) != 0;
     message.is_replayed = (msg.flags & wire::MSG_FLAG_REPLAYED) != 0;
+    message.is_tombstone = (msg.flags & wire::MSG_FLAG_TOMBSTONE) != 0;
     message.producer_id = msg.producer_id;
     message.producer_seq = msg.producer_seq;
     message.session = link_.session();

@@ -92,6 +92,7 @@ struct Message {
     std::vector<wire::Header> headers = {};
     // Encoded KafkaFields, if a Kafka producer wrote it. Only a Reader that asks for them gets them.
     ByteVector kafka_fields = {};
+    bool is_tombstone = false;  // or the dead letter of one
 };
 
 struct ConsumerStats {

@@ -58,6 +58,7 @@ Result<void> check_kafka_fields(const Outgoing& message) {
 std::size_t Outgoing::bytes() const {
     constexpr std::size_t HEADER_LENGTH_BYTES = 3;
     std::size_t total = key.size() + value.size() + kafka_fields.size();
+    if (is_tombstone) total += wire::TOMBSTONE_MARK.size();
     for (const wire::Header& header : headers)
         total += HEADER_LENGTH_BYTES + header.name.size() + header.value.size();
     return total;
@@ -120,6 +121,12 @@ Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing
         entry.timestamp_unix_ms = message.timestamp_unix_ms;
     }
     entry.headers = MORTAR_TRY(wire::encode_headers(message.headers, message.value.size()));
+    if (message.is_tombstone) {
+        if (!message.is_replay && !message.value.empty())
+            return make_error(ErrorCode::INVALID_ARGUMENT, "a tombstone has no value");
+        const ByteSpan mark = as_byte_span(wire::TOMBSTONE_MARK);
+        entry.headers.insert(entry.headers.begin(), mark.begin(), mark.end());
+    }
     MORTAR_TRY(check_kafka_fields(message));
     entry.kafka_fields = std::move(message.kafka_fields);
     entry.key = std::move(message.key);
@@ -381,6 +388,10 @@ void Producer::on_answer(Partition& partition, std::uint64_t number, Result<Byte
 }
 
 void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
+    // Names were checked before sending, so this can only be about wire::TOMBSTONE_MARK.
+    if (error.code == ErrorCode::INVALID_HEADERS && error.detail == "header 1 has an empty name")
+        error =
+            make_error(ErrorCode::UPGRADE_REQUIRED, "the broker runs a release without tombstones");
     // What ended the session has the link's backoff: at the next leader nothing waits.
     const bool session_goes_on = !is_local(error.code) && link_.is_up();
     if (session_goes_on && partition.reset == Reset::NONE) partition.back_off = true;

@@ -52,6 +52,8 @@ struct Outgoing {
     MonoTime deadline = NEVER;
     // From a Message, to copy it exactly. Brokers of releases before storage format 4 ignore it.
     ByteVector kafka_fields = {};
+    // It deletes its key from a compacted topic, and has no value. It needs storage format 4.
+    bool is_tombstone = false;
 
     // What it takes of buffered_bytes_max.
     std::size_t bytes() const;

@@ -61,6 +61,7 @@ Result<Message> to_message(TopicId topic_id, const wire::StoredMessage& stored) 
     message.partition = stored.partition;
     message.sequence = stored.sequence;
     message.is_replayed = (stored.flags & wire::MSG_FLAG_REPLAYED) != 0;
+    message.is_tombstone = (stored.flags & wire::MSG_FLAG_TOMBSTONE) != 0;
     message.producer_id = stored.producer_id;
     message.producer_seq = stored.producer_seq;
     message.key = as_string_view(stored.key);

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/batch/batch_mark.h"
 #include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
 
@@ -154,6 +155,8 @@ Result<DeadLetterWriter::Letter> DeadLetterWriter::make_letter(Fiber& fiber,
                              death.group_id, death.failures, death.first_failure_unix_ms,
                              death.last_failure_unix_ms, death.reason});
     ByteVector extensions = MORTAR_TRY(admission_.extensions_for(properties_of(record)));
+    // Before storage format 4, the dead letter of a Kafka tombstone has an empty value.
+    if (is_tombstone(record)) (void)admission_.mark_tombstone(extensions);
     return Letter{{record.key.begin(), record.key.end()},
                   wire::encode_envelope(envelope.hops, envelope.original),
                   std::move(extensions)};

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "core/batch/batch_mark.h"
 #include "core/batch/extensions.h"
 #include "core/batch/original_value.h"
 #include "core/deliver/dispatcher.h"
@@ -474,6 +475,7 @@ void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionInd
     message.value = record.value;
     if (consumer.member->wants_properties()) {
         message.flags |= wire::MSG_FLAG_PROPERTIES;
+        if (is_tombstone(record)) message.flags |= wire::MSG_FLAG_TOMBSTONE;
         message.properties = properties_of(record);
     }
     Outbox& outbox = consumer.outbox();

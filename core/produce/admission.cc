@@ -27,6 +27,12 @@ Result<void> check_fields(const PublishRequest& pub) {
                           "PUB: key is over 255 or value over 16776192 bytes");
     }
     if (pub.is_replay) MORTAR_TRY(check_replay(pub.value));
+    if (pub.is_tombstone) {
+        const ByteSpan value =
+            pub.is_replay ? MORTAR_TRY(wire::decode_envelope(pub.value)).original : pub.value;
+        if (!value.empty())
+            return make_error(ErrorCode::INVALID_HEADERS, "a tombstone has no value");
+    }
     if (pub.properties) MORTAR_TRY(wire::check_headers(pub.properties->headers, pub.value.size()));
     if (pub.properties && pub.properties->timestamp_unix_ms != 0 && !pub.is_replay)
         return make_error(ErrorCode::MALFORMED_PAYLOAD,
@@ -149,6 +155,14 @@ Result<ByteVector> Admission::extensions_for(const wire::Properties& properties)
     if (properties.headers.empty()) return ByteVector();
     return make_error(ErrorCode::UPGRADE_REQUIRED,
                       "headers need storage format 2: run mortarmq cluster upgrade");
+}
+
+Result<void> Admission::mark_tombstone(ByteVector& extensions) const {
+    if (!metadata_.catalog().features().compaction)
+        return make_error(ErrorCode::UPGRADE_REQUIRED,
+                          "tombstones need storage format 4: run mortarmq cluster upgrade");
+    append_extension(extensions, Extension::TOMBSTONE, {});
+    return {};
 }
 
 Result<void> Admission::add_kafka_fields(const Partition& partition, LeaderEpoch leader_epoch,

@@ -41,6 +41,8 @@ class Admission {
     Result<void> check_key(const PublishRequest& pub) const;
     // Storage format 1 has no room for them: it drops the timestamp, and refuses headers with UPGRADE_REQUIRED.
     Result<ByteVector> extensions_for(const wire::Properties& properties) const;
+    // UPGRADE_REQUIRED.
+    Result<void> mark_tombstone(ByteVector& extensions) const;
     Result<void> add_kafka_fields(const Partition& partition, LeaderEpoch leader_epoch,
                                   const PublishRequest& request, ByteVector& extensions) const;
     // Extends a record whose timestamp shows that the clock has stepped back, or is below an earlier event time. The record then borrows from storage.

@@ -77,6 +77,7 @@ Result<ByteVector> Publisher::admit(const Partition& partition,
     ByteVector extensions = request.properties
                                 ? MORTAR_TRY(admission_.extensions_for(*request.properties))
                                 : ByteVector();
+    if (request.is_tombstone) MORTAR_TRY(admission_.mark_tombstone(extensions));
     if (!request.kafka_fields.empty())
         MORTAR_TRY(admission_.add_kafka_fields(partition, term_.leader_epoch, request, extensions));
     MORTAR_TRY(

@@ -25,6 +25,7 @@ struct PublishRequest {
     ErrorCode missing_key_code = ErrorCode::INVALID_HEADERS;  // how a compacted topic refuses it
     bool is_internal = false;    // the broker itself writes it, to an internal topic
     ByteSpan kafka_fields = {};  // encoded, if it is the copy of a Kafka record
+    bool is_tombstone = false;
 
     // Of a record that holds only this message. Backpressure counts these, however the message is stored.
     std::uint32_t plain_bytes(ByteSpan extensions) const {

@@ -30,7 +30,8 @@ ReadMessage to_read_message(PartitionIndex partition, Record record) {
             record.key,
             record.value,
             properties_of(record),
-            kafka_fields_of(record)};
+            kafka_fields_of(record),
+            is_tombstone(record)};
 }
 
 Error impassable_gap(const ReadPosition& from, Sequence next) {

@@ -49,6 +49,7 @@ struct ReadMessage {
     ByteSpan value;
     wire::Properties properties = {};
     std::optional<KafkaFields> kafka = {};
+    bool is_tombstone = false;
 };
 
 // A protocol's result of one read. It is empty at first, and void if the read fails.

@@ -20,16 +20,22 @@ ErrorCode missing_key_code(std::uint8_t version) {
 }  // namespace
 
 void handle_pub(Publisher& publisher, const wire::Pub& pub, Reply reply, std::uint8_t version) {
-    const PublishRequest request{.topic_id = pub.topic_id,
-                                 .partition = pub.partition,
-                                 .producer_id = pub.producer_id,
-                                 .producer_seq = pub.producer_seq,
-                                 .is_replay = (pub.flags & wire::PUB_FLAG_REPLAY) != 0,
-                                 .key = pub.key,
-                                 .value = pub.value,
-                                 .properties = pub.properties,
-                                 .missing_key_code = missing_key_code(version),
-                                 .kafka_fields = pub.kafka_fields};
+    PublishRequest request{.topic_id = pub.topic_id,
+                           .partition = pub.partition,
+                           .producer_id = pub.producer_id,
+                           .producer_seq = pub.producer_seq,
+                           .is_replay = (pub.flags & wire::PUB_FLAG_REPLAY) != 0,
+                           .key = pub.key,
+                           .value = pub.value,
+                           .properties = pub.properties,
+                           .missing_key_code = missing_key_code(version),
+                           .kafka_fields = pub.kafka_fields};
+    if (request.properties &&
+        as_string_view(request.properties->headers).starts_with(wire::TOMBSTONE_MARK)) {
+        request.is_tombstone = true;
+        request.properties->headers =
+            request.properties->headers.subspan(wire::TOMBSTONE_MARK.size());
+    }
     auto respond = [owned = std::move(reply)](const Result<PublishReceipt>& outcome) mutable {
         if (!outcome.ok()) return owned.error(outcome.error());
         MORTAR_ASSERT(outcome->sequence <= outcome->commit_seq);  // V3

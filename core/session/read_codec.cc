@@ -24,6 +24,7 @@ LocateRequest::Origin to_origin(wire::Origin origin) {
 wire::StoredMessage to_stored_message(const ReadMessage& message, ByteSpan kafka_fields) {
     const auto flags =
         static_cast<std::uint16_t>((message.is_replayed ? wire::MSG_FLAG_REPLAYED : 0) |
+                                   (message.is_tombstone ? wire::MSG_FLAG_TOMBSTONE : 0) |
                                    (kafka_fields.empty() ? 0 : wire::STORED_FLAG_KAFKA));
     return {message.position.partition,
             message.position.sequence,

@@ -18,6 +18,10 @@ struct Header {
     bool operator==(const Header&) const = default;
 };
 
+// Begins the headers of a PUB that is a tombstone. A broker without tombstones would ignore a flag and store an empty value, but
+// it refuses this as a header without a name.
+inline constexpr std::string_view TOMBSTONE_MARK{"\0\0\11tombstone", 12};
+
 // value_bytes: of the message, since its value and headers share MAX_VALUE_LEN.
 Result<void> check_headers(ByteSpan encoded, std::size_t value_bytes);
 Result<ByteVector> encode_headers(std::span<const Header> headers, std::size_t value_bytes);

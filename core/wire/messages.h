@@ -136,6 +136,7 @@ inline constexpr std::uint16_t PUB_FLAG_PROPERTIES = 1 << 1;
 inline constexpr std::uint16_t PUB_FLAG_KAFKA = 1 << 2;  // only with PUB_FLAG_PROPERTIES
 inline constexpr std::uint16_t SUB_FLAG_PROPERTIES = 1 << 1;
 inline constexpr std::uint16_t MSG_FLAG_PROPERTIES = 1 << 2;
+inline constexpr std::uint16_t MSG_FLAG_TOMBSTONE = 1 << 3;  // only with MSG_FLAG_PROPERTIES
 inline constexpr std::uint8_t RESULT_FLAG_DEDUPLICATED = 1 << 0;
 
 enum class StartPolicy : std::uint8_t { EARLIEST = 0, LATEST = 1 };

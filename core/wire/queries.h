@@ -110,7 +110,7 @@ struct StoredMessage {
     Sequence sequence;
     ProducerId producer_id;
     ProducerSeq producer_seq;
-    std::uint16_t flags = 0;  // MSG_FLAG_REPLAYED, STORED_FLAG_KAFKA
+    std::uint16_t flags = 0;  // MSG_FLAG_REPLAYED, MSG_FLAG_TOMBSTONE, STORED_FLAG_KAFKA
     ByteSpan key;
     ByteSpan value;
     Properties properties = {};

@@ -37,8 +37,10 @@ mortar::Result<void> check_options(const ClientOptions& options) {
 }
 
 mortar::client::Outgoing take_content(OutgoingMessage& message) {
-    return {std::move(message.key), std::move(message.value),
-            detail::to_core(std::move(message.headers))};
+    return {.key = std::move(message.key),
+            .value = std::move(message.value),
+            .headers = detail::to_core(std::move(message.headers)),
+            .is_tombstone = message.is_tombstone};
 }
 
 }  // namespace
@@ -207,6 +209,7 @@ Result<Receipt> Client::replay_message(std::string topic, Message letter) {
     mortar::client::Outgoing content{std::move(letter.key), std::move(letter.value),
                                      detail::to_core(std::move(letter.headers)), true,
                                      letter.timestamp_unix_ms};
+    content.is_tombstone = letter.is_tombstone;
     return impl_->publisher.publish(std::move(topic), std::move(content)).get();
 }
 

@@ -25,6 +25,7 @@ Message to_public(mortar::client::Message&& from) {
     message.attempt = from.attempt;
     message.is_last_attempt = from.is_last_attempt;
     message.is_replayed = from.is_replayed;
+    message.is_tombstone = from.is_tombstone;
     message.delivery_id = from.delivery_id.value;
     message.ownership_epoch = from.ownership_epoch.value;
     message.session = from.session;

@@ -47,6 +47,9 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
                   "--key-sep literally")
         ->excludes(csv);
     command.add_flag("--skip-empty", arguments.skips_empty, "do not publish empty lines");
+    command.add_flag("--tombstone", arguments.makes_tombstones,
+                     "publish a message with a key and an empty value as a tombstone, which "
+                     "deletes that key from a compacted topic");
     command
         .add_option("--ack-log", arguments.ack_log,
                     "write `partition sequence line_number leader_epoch unix_ms` to this file for "
@@ -64,6 +67,7 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
         "  mortarmq produce orders < lines.txt\n"
         "  mortarmq produce users --key-sep : users.txt   split each line at the first ':'\n"
         "  mortarmq produce users --csv --skip-header users.csv\n"
+        "  echo alice: | mortarmq produce users --key-sep : --tombstone\n"
         "  mortarmq produce scans --whole-file -H type=image/png page.png\n"
         "  mortarmq consume orders --json | mortarmq produce copy --from-json\n"
         "  tail -F app.log | mortarmq produce logs --ack-log acked\n"

@@ -213,6 +213,7 @@ struct Produce {
     bool skips_header = false;
     bool is_raw = false;
     bool skips_empty = false;
+    bool makes_tombstones = false;
     std::string ack_log;
     std::uint32_t outstanding_max = 1024;
     Duration timeout = seconds(120);

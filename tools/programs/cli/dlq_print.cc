@@ -99,6 +99,7 @@ void print_letter_as_json(const LetterScan& scan, const Letter& letter) {
     put_bytes(line, "value", letter.original());
     line["timestamp_unix_ms"] = timestamp_json(letter.message.timestamp_unix_ms);
     line["headers"] = headers_json(letter.message.headers);
+    if (letter.message.is_tombstone) line["tombstone"] = true;
     fmt::print("{}", json_line(line));
 }
 
@@ -126,6 +127,7 @@ void print_letter_for_person(const Session& session, const LetterScan& scan, con
     for (const wire::Header& header : message.headers)
         print_field("header", header.name + "=" + header.value);
     print_field("value", letter.original());
+    if (message.is_tombstone) print_field("tombstone", "yes");
 }
 
 void print_letter(const Session& session, const LetterScan& scan, const Letter& letter) {

@@ -81,6 +81,7 @@ class Replay {
         outgoing.value = std::exchange(letter.message.value, {});
         outgoing.headers = std::exchange(letter.message.headers, {});
         outgoing.is_replay = true;
+        outgoing.is_tombstone = letter.message.is_tombstone;
         outgoing.timestamp_unix_ms = letter.message.timestamp_unix_ms;
         const auto [at, is_new] = taken_.try_emplace(death);
         Taken& taken = at->second;

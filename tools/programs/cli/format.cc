@@ -10,7 +10,7 @@
 namespace mortar::cli {
 
 namespace {
-constexpr std::string_view FIELDS = "tpsoakvhTU";
+constexpr std::string_view FIELDS = "tpsoakvdhTU";
 
 // On one line, and reversibly.
 std::string headers_text(const std::vector<wire::Header>& headers) {
@@ -113,6 +113,9 @@ void Format::append(std::string& out, const std::string& topic,
                 } else {
                     out.append(message.value);
                 }
+                break;
+            case 'd':
+                out.push_back(message.is_tombstone ? '1' : '0');
                 break;
             case 'h':
                 append_field(out, headers_text(message.headers));

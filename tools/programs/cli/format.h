@@ -11,7 +11,8 @@
 namespace mortar::cli {
 
 inline constexpr std::string_view FORMAT_HELP =
-    "%t topic, %p partition, %s sequence, %o Kafka offset, %a attempt, %k key, %v value, %h all "
+    "%t topic, %p partition, %s sequence, %o Kafka offset, %a attempt, %k key, %v value, %d 1 for "
+    "a tombstone and otherwise 0, %h all "
     "headers, %{NAME} "
     "the last header of that name, %T time in UTC, %U Unix time in ms, %% a percent sign, "
     "\\n, \\t, \\0, \\\\";

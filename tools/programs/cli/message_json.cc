@@ -18,7 +18,7 @@ using nlohmann::ordered_json;
 
 // The second row is printed by `consume` and `dlq show`, and does not affect publishing.
 constexpr auto MESSAGE_MEMBERS = std::to_array<std::string_view>(
-    {"key", "key_hex", "value", "value_hex", "headers", "kafka",  //
+    {"key", "key_hex", "value", "value_hex", "headers", "kafka", "tombstone",  //
      "topic", "partition", "sequence", "attempt", "timestamp_unix_ms", "deaths"});
 
 Error bad_message(std::string why) {
@@ -130,6 +130,7 @@ std::string message_as_json(const std::string& topic, const client::Message& mes
     put_bytes(line, "value", message.value);
     line["timestamp_unix_ms"] = timestamp_json(message.timestamp_unix_ms);
     line["headers"] = headers_json(message.headers);
+    if (message.is_tombstone) line["tombstone"] = true;
     if (const std::optional<KafkaFields> fields = KafkaFields::decode(message.kafka_fields))
         line["kafka"] = kafka_json(message.sequence, *fields);
     return json_line(line);
@@ -173,7 +174,11 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
                         "--from-json, each line is published as it is",
                         member.key().substr(0, 64)));
     }
-    if (!json.contains("value") && !json.contains("value_hex"))
+    const ordered_json tombstone =
+        json.contains("tombstone") ? json.at("tombstone") : ordered_json();
+    if (!tombstone.is_null() && !tombstone.is_boolean())
+        return bad_message(R"("tombstone" is not true or false)");
+    if (tombstone != true && !json.contains("value") && !json.contains("value_hex"))
         return bad_message(R"("value" is missing)");
     client::Outgoing message;
     message.key = MORTAR_TRY(bytes_member(json, "key"));
@@ -181,6 +186,7 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
     if (is_json_value && (!json.contains("value_hex") || json.at("value_hex").is_null()))
         message.value = compact_json(value);
     message.headers = MORTAR_TRY(headers_member(json));
+    message.is_tombstone = tombstone == true;
     if (json.contains("kafka") && !json.at("kafka").is_null())
         message.kafka_fields = MORTAR_TRY(kafka_fields_from_json(json.at("kafka")));
     return message;

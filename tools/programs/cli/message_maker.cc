@@ -51,6 +51,10 @@ Result<wire::Header> parse_header(const std::string& text) {
 
 Result<MessageMaker> MessageMaker::create(const Produce& arguments) {
     MessageMaker maker(arguments);
+    if (arguments.makes_tombstones && arguments.key.empty() && arguments.key_separator.empty() &&
+        !arguments.is_csv && !arguments.is_json)
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "--tombstone needs keys: add --key-sep, --key, --csv or --from-json");
     maker.separator_ =
         arguments.is_raw ? arguments.key_separator : unescaped_separator(arguments.key_separator);
     if (arguments.is_csv && maker.separator_.find_first_of("\"\r\n") != std::string::npos) {
@@ -99,6 +103,8 @@ Result<std::optional<client::Outgoing>> MessageMaker::make(std::string line, std
     if (!arguments_->key.empty()) message->key = arguments_->key;
     message->headers.insert(message->headers.end(), headers_.begin(), headers_.end());
     apply_edits_to_kafka_fields(*message);
+    if (arguments_->makes_tombstones && !message->key.empty()) message->is_tombstone = true;
+    if (!message->value.empty()) message->is_tombstone = false;
     return message;
 }
 

@@ -115,8 +115,13 @@ class Production {
         std::optional<client::Outgoing> message =
             MORTAR_TRY(maker_.make(std::move(line), line_number_));
         if (!message) return {};
-        if (!message->kafka_fields.empty() && !MORTAR_TRY(keeps_kafka_fields(fiber)))
+        // A copy to an older cluster goes on with a warning, but --tombstone fails there.
+        const bool copies_tombstone = message->is_tombstone && !arguments_.makes_tombstones;
+        if ((copies_tombstone || !message->kafka_fields.empty()) &&
+            !MORTAR_TRY(keeps_kafka_fields(fiber))) {
             message->kafka_fields.clear();
+            if (copies_tombstone) message->is_tombstone = false;
+        }
         const MonoTime began = session_.env.clock.now();
         const std::uint64_t number = line_number_;
         return producer_.send_async(fiber, arguments_.topic, std::move(*message),
@@ -134,7 +139,8 @@ class Production {
         const bool keeps = topic.ok() && Features(topic->format).kafka_copies;
         if (!keeps)
             complain(
-                "warning: Kafka records lose their timestamps, nulls and long keys here: exact "
+                "warning: Kafka records lose their timestamps, nulls and long keys here, and "
+                "tombstones become empty values: exact "
                 "copies need storage format 4");
         keeps_kafka_fields_ = keeps;
         return keeps;

@@ -129,3 +129,11 @@ add_storage_test(boundaries holds "")
 add_storage_test(boundaries whole_trim_is_needed "" NO_WHOLE_TRIM keeps_whole)
 add_storage_test(boundaries whole_truncation_is_needed "" NO_WHOLE_TRUNCATION keeps_whole)
 add_storage_test(boundaries source_fit_is_needed "" NO_SOURCE_FIT keeps_whole)
+
+# The model of a compacted partition's two logs.
+add_storage_test(compaction holds "")
+add_storage_test(compaction commit_first_is_needed "" NO_COMMIT_FIRST is_stored)
+add_storage_test(compaction committed_keys_are_needed ONLY_LOSS NO_COMMITTED_KEYS folds_alike)
+add_storage_test(compaction adoption_is_needed "" NO_ADOPTION is_stored)
+add_storage_test(compaction same_end_is_needed ONLY_LOSS NO_SAME_END folds_alike)
+add_storage_test(compaction keep_previous_is_needed "" NO_KEEP_PREVIOUS is_stored)

@@ -85,15 +85,15 @@ def check_clang_tidy(files: list[str], arguments: Iterable[str] = ()) -> bool:
         return False
     commands = {entry["file"]: entry for entry in json.loads(Path("build-lint/compile_commands.json").read_text(encoding="utf-8"))}
     sources = [name for name in files if not name.endswith(".h")]
-    # A header is checked along with a source that includes it.
-    included = "".join(Path(name).read_text(encoding="utf-8") for name in sources)
-    headers = [name for name in files if name.endswith(".h") and f'#include "{name}"' not in included]
     header_filter = "/(" + "|".join(name.replace(".", "[.]") for name in files) + ")$"
     options = ["--config-file=.clang-tidy", "--extra-arg=-Wno-unknown-warning-option", *arguments]
     tidy = ["clang-tidy", "--quiet", "-p", str(BATCHES), f"--header-filter={header_filter}", *options]
     compilers = compilers_of(files, commands)
     shared = (options, Path(".clang-tidy").read_bytes(), subprocess.check_output(["clang-tidy", "--version"]))
     clean = CleanFiles(ROOT, CACHE / "clang-tidy", {name: repr((shared, compilers[name])) for name in files})
+    # A header is checked along with a source that includes it, directly or not.
+    included = {header for name in sources for header in clean.inputs_of(name) or ()}
+    headers = [name for name in files if name.endswith(".h") and name not in included]
     batches, alone = plan_batches([name for name in sources + headers if name not in clean], compilers)
     to_split: list[Batch] = []
 

@@ -29,17 +29,22 @@ class CleanFiles:
         text = (self.root / name).read_bytes()
         return hashlib.sha256(text).hexdigest(), [(quoted or installed).decode() for quoted, installed in INCLUDE.findall(text)]
 
-    def key_of(self, name: str, settings: Mapping[str, str]) -> str | None:
-        """None if an include is not relative to the root."""
-        inputs: dict[str, tuple[str, bool]] = {}
+    def inputs_of(self, name: str) -> dict[str, str] | None:
+        """The digests of the file and all that it includes. None if an include is not relative to the root."""
+        digests: dict[str, str] = {}
         pending = [name]
         while pending:
-            if (current := pending.pop()) in inputs:
+            if (current := pending.pop()) in digests:
                 continue
             try:
-                digest, includes = self.read(current)
+                digests[current], includes = self.read(current)
             except FileNotFoundError:
                 return None
-            inputs[current] = digest, current in settings
             pending += includes
+        return digests
+
+    def key_of(self, name: str, settings: Mapping[str, str]) -> str | None:
+        if (digests := self.inputs_of(name)) is None:
+            return None
+        inputs = {path: (digest, path in settings) for path, digest in digests.items()}
         return hashlib.sha256(repr((settings[name].replace(str(self.root), ""), inputs)).encode()).hexdigest()

@@ -54,6 +54,23 @@ def bad_headers_are_refused_before_they_are_sent(world):
     assert pick(client.read("earliest"), "value", "headers") == [("good", largest)]
 
 
+@scenario()
+def a_compacted_topic_refuses_only_the_messages_without_a_key(world):
+    world.start()
+    world.leader().cli("topics", "alter", "t", "--compact")
+    proxy = world.proxy()
+    client = world.client(proxy.address)
+    client.publish("first", key="a")
+    proxy.outage()
+    client.call("publish", topic="t", values=["keyless"])
+    client.call("publish", topic="t", values=["behind"], key="b")
+    proxy.heal()
+    client.results(3)
+    [event] = client.events("failed")
+    assert event["error"]["name"] == "INVALID_HEADERS" and "needs a key" in event["error"]["message"], event
+    assert pick(client.read("earliest"), "value") == [("first",), ("behind",)]
+
+
 @scenario("full")
 def value_and_headers_share_one_limit(world):
     world.start()

@@ -77,6 +77,20 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_topics_over_limit", "gauge", "Topics beyond their size limit on this node."},
     {"mortarmq_partitions_offline", "gauge",
      "Partitions of which no node is known to have all messages."},
+    {"mortarmq_compaction_backlog_bytes", "gauge", "Estimated bytes that are not compacted yet."},
+    {"mortarmq_compaction_passes_total", "counter",
+     "Finished compaction passes, in all partitions."},
+    {"mortarmq_compaction_failing_partitions", "gauge",
+     "Partitions whose last attempt at compaction failed."},
+    {"mortarmq_compaction_read_bytes_total", "counter",
+     "Bytes that this leader has read for compaction."},
+    {"mortarmq_compaction_written_bytes_total", "counter",
+     "Bytes that this leader has written for compaction."},
+    {"mortarmq_compaction_removed_total", "counter",
+     "Messages that this leader has removed by compaction."},
+    {"mortarmq_compaction_key_map_bytes", "gauge", "Memory that compaction uses for keys."},
+    {"mortarmq_transaction_age_seconds", "gauge",
+     "Age of the oldest transaction that holds a partition back."},
 }};
 
 namespace {
@@ -180,6 +194,12 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::CONSUMING_STOPPED, "", std::uint64_t{node.is_consuming_stopped ? 1u : 0u});
     if (node.tls_expires_unix_s) samples.add(Metric::TLS_EXPIRY, "", *node.tls_expires_unix_s);
     if (node.disk_error_count) samples.add(Metric::DISK_ERRORS, "", *node.disk_error_count);
+    if (node.compaction) {
+        samples.add(Metric::COMPACTION_READ, "", node.compaction->read_bytes);
+        samples.add(Metric::COMPACTION_WRITTEN, "", node.compaction->written_bytes);
+        samples.add(Metric::COMPACTION_REMOVED, "", node.compaction->removed_count);
+        samples.add(Metric::COMPACTION_MEMORY, "", node.compaction->key_map_bytes);
+    }
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);
@@ -188,6 +208,27 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::TRIM_OVERDUE, "", std::uint64_t{node.is_trim_overdue ? 1u : 0u});
     samples.add(Metric::TOPICS_OVER_LIMIT, "", node.oversized_topic_count);
     samples.add(Metric::PARTITIONS_OFFLINE, "", node.offline_partition_count);
+}
+
+// Only for a topic that is compacted, or has an open transaction.
+void add_progress(Samples& samples, std::string_view labels, const TopicStatus& topic) {
+    std::uint64_t backlog_bytes = 0;
+    std::uint64_t pass_count = 0;
+    std::uint64_t failing_count = 0;
+    std::optional<std::uint64_t> age_ms;
+    for (const PartitionStatus& partition : topic.partitions) {
+        const auto& [compaction, transaction] = partition.progress;
+        if (transaction) age_ms = std::max(age_ms.value_or(0), transaction->age_ms);
+        if (!compaction) continue;
+        backlog_bytes += compaction->backlog_bytes;
+        pass_count += compaction->pass_count;
+        if (!compaction->error.empty()) ++failing_count;
+    }
+    if (age_ms) samples.add(Metric::TRANSACTION_AGE, labels, thousandths(*age_ms));
+    if (!topic.is_compacted) return;
+    samples.add(Metric::COMPACTION_BACKLOG, labels, backlog_bytes);
+    samples.add(Metric::COMPACTION_PASSES, labels, pass_count);
+    samples.add(Metric::COMPACTION_FAILING, labels, failing_count);
 }
 
 void add_latencies(Samples& samples, const Histogram& latencies) {
@@ -310,6 +351,7 @@ class LeaderPage {
         samples_.add(Metric::BYTES, labels, bytes);
         samples_.add(Metric::TOPIC_SIZE, labels, topic.size_bytes);
         samples_.add(Metric::REMOVED, labels, topic.removed);
+        add_progress(samples_, labels, topic);
         return {};
     }
 

@@ -65,8 +65,16 @@ enum class Metric : std::uint8_t {
     TRIM_OVERDUE,
     TOPICS_OVER_LIMIT,
     PARTITIONS_OFFLINE,
+    COMPACTION_BACKLOG,
+    COMPACTION_PASSES,
+    COMPACTION_FAILING,
+    COMPACTION_READ,
+    COMPACTION_WRITTEN,
+    COMPACTION_REMOVED,
+    COMPACTION_MEMORY,
+    TRANSACTION_AGE,
 };
-inline constexpr std::size_t METRIC_COUNT = 40;
+inline constexpr std::size_t METRIC_COUNT = 48;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

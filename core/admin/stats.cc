@@ -156,6 +156,7 @@ void write_partition(JsonWriter& writer, const PartitionStatus& partition) {
     writer.key("state").string(is_only_closed ? "closed" : state_name(partition.is_quarantined));
     writer.key("first_seq").number(partition.first_seq.value);
     writer.key("size_bytes").number(partition.size_bytes);
+    partition.progress.write_json(writer);
     writer.end_object();
 }
 
@@ -180,6 +181,7 @@ void write_topic(JsonWriter& writer, const TopicStatus& topic) {
     write_known(writer.key("max_bytes"), policy.max_bytes > 0, policy.max_bytes);
     writer.key("when_settled").boolean(policy.when_settled);
     writer.key("drop_unsettled").boolean(policy.drops_unsettled);
+    if (topic.is_compacted) writer.key("compact").boolean(true);
     writer.key("held_by");
     if (topic.held_by) {
         writer.string(*topic.held_by);

@@ -15,9 +15,11 @@
 
 #include "core/base/histogram.h"
 #include "core/base/ids.h"
+#include "core/base/partition_progress.h"
 #include "core/base/result.h"
 #include "core/base/retention_policy.h"
 #include "core/base/topic_settings.h"
+#include "core/compact/compaction_status.h"
 #include "core/deliver/conservation.h"
 #include "core/env/scheduler.h"
 #include "core/env/stage_histogram.h"
@@ -117,6 +119,7 @@ struct NodeStatus {
         StageHistogram times;
     };
     std::vector<Stage> stages;
+    std::optional<CompactionStats> compaction;  // of a leader
 };
 
 struct PartitionStatus {
@@ -135,6 +138,7 @@ struct PartitionStatus {
     bool is_closed = false;  // its log failed or could not be opened: it is tried again
     Sequence first_seq{1};   // earlier messages are removed
     std::uint64_t size_bytes = 0;
+    PartitionProgress progress = {};  // only the leader knows
 
     std::uint64_t kept_count() const {
         return last_seq >= first_seq ? sequence_distance(first_seq, *last_seq) + 1 : 0;
@@ -158,6 +162,7 @@ struct TopicStatus {
     std::optional<std::string> held_by = {};
     std::string_view hold_reason = {};  // RetentionHold::reason
     TopicSettings settings = {};        // only when one topic was asked for
+    bool is_compacted = false;
 };
 
 enum class GroupState : std::uint8_t { EMPTY, REBALANCING, STABLE };

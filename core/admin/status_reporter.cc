@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/node/addresses.h"
+#include "core/retention/companions.h"
 
 namespace mortar {
 
@@ -23,7 +24,8 @@ std::vector<NodeStatus::QuarantinedPartition> quarantined_partitions(const Statu
     std::vector<NodeStatus::QuarantinedPartition> named;
     for (const PartitionKey key : sources.partitions->quarantined(NAMED_COUNT_MAX)) {
         const Topic* topic = sources.metadata->catalog().find_topic(key.topic_id);
-        named.push_back({topic == nullptr ? "" : topic->name, key.partition, partition_folder(key),
+        named.push_back({topic == nullptr ? "" : sources.metadata->catalog().owner_of(*topic).name,
+                         key.partition, partition_folder(key),
                          sources.partitions->find(key)->is_offline()});
     }
     return named;
@@ -61,6 +63,8 @@ NodeStatus StatusReporter::node_status() const {
     if (sources_.office != nullptr) {
         status.producers_held_to = sources_.office->pace().held_to();
         status.is_disk_full = sources_.office->is_disk_full();
+        if (const CompactionStatus* compaction = sources_.office->compaction())
+            status.compaction = compaction->stats();
     }
     if (sources_.disk != nullptr && sources_.disk->space()) {
         const peer::DiskReport disk = sources_.disk->report();
@@ -183,11 +187,16 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
         } else if (status.committed) {
             *status.committed += partition->commit_seq().value;
         }
-        if (partition != nullptr && partition->is_quarantined()) status.is_quarantined = true;
-        if (partition != nullptr) status.size_bytes += partition->log().stats().size_bytes;
+        for (const Partition* log :
+             {partition, find_companion(*sources.partitions, topic, PartitionIndex(i))}) {
+            if (log == nullptr) continue;
+            if (log->is_quarantined()) status.is_quarantined = true;
+            status.size_bytes += log->log().stats().size_bytes;
+        }
         status.removed += topic.retention.trimmed_through(i).value;
     }
     status.retention = topic.retention.policy;
+    status.is_compacted = topic.cleanup.compacts;
     if (sources.office->delivery() != nullptr) {
         const RetentionHold hold = sources.office->retention_hold(topic.topic_id);
         if (!hold.group.empty()) status.held_by = hold.group;
@@ -216,7 +225,14 @@ std::vector<PartitionStatus> partition_states(const StatusSources& sources, cons
         state.is_closed = partition->is_closed();
         state.message_bytes = partition->arrivals().message_bytes();
         state.non_idempotent_count = partition->non_idempotent_count();
-        states.push_back(state);
+        state.progress = sources.office->progress_of(topic, *partition);
+        if (const Partition* companion =
+                find_companion(*sources.partitions, topic, state.partition)) {
+            state.size_bytes += companion->log().stats().size_bytes;
+            if (companion->is_quarantined()) state.is_quarantined = true;
+            if (companion->is_closed()) state.is_closed = true;
+        }
+        states.push_back(std::move(state));
     }
     return states;
 }
@@ -290,7 +306,8 @@ GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& gro
 std::optional<TopicStatus> StatusReporter::topic(const std::string& name) const {
     if (!sources_.is_ready) return std::nullopt;
     const Topic* topic = sources_.metadata->catalog().find_topic(name);
-    if (topic == nullptr) return std::nullopt;
+    if (topic == nullptr || (topic->is_internal() && !name.starts_with(KAFKA_OFFSETS_TOPIC)))
+        return std::nullopt;
     TopicStatus status = topic_summary(sources_, *topic);
     status.partitions = partition_states(sources_, *topic);
     status.settings = topic->settings;

@@ -13,6 +13,7 @@
 #include <map>
 #include <set>
 
+#include "core/meta/backup_manifest.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 #include "core/produce/backlog_pace.h"

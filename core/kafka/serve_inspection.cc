@@ -5,6 +5,7 @@
 #include "core/kafka/handlers.h"
 #include "core/kafka/operations.h"
 #include "core/kafka/topic_names.h"
+#include "core/retention/companions.h"
 
 namespace mortar::kafka {
 namespace {
@@ -143,9 +144,13 @@ DescribeLogDirsResponse serve(Call& call, const DescribeLogDirsRequest& request)
     }
     const auto measure = [&](TopicResult<Sized>& topic, std::int32_t index,
                              const Partition& partition) {
-        if (!request.topics || wanted.contains({topic.name, index}))
-            topic.partitions.push_back(
-                {index, static_cast<std::int64_t>(partition.log().stats().size_bytes)});
+        if (request.topics && !wanted.contains({topic.name, index})) return;
+        const PartitionKey key = partition.key();
+        const std::uint64_t bytes =
+            partition.log().stats().size_bytes +
+            companion_bytes(call.node.partitions, *call.node.catalog().find_topic(key.topic_id),
+                            key.partition);
+        topic.partitions.push_back({index, static_cast<std::int64_t>(bytes)});
     };
     DescribeLogDirsResponse::Directory directory{call.node.config.data_dir,
                                                  survey_partitions<Sized>(call, measure)};

@@ -8,6 +8,7 @@
 #include "core/replica/catch_up_pace.h"
 #include "core/retention/retention_service.h"
 #include "core/service/native_groups.h"
+#include "core/service/progress_report.h"
 #include "core/session/give_up.h"
 
 namespace mortar {
@@ -114,9 +115,10 @@ void LeaderOffice::build_handlers() {
             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
-    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *messages_, *delivery_,
-                                              *retention_, !replica_->is_single(),
-                                              [this] { return check(wire::Op::READ); });
+    queries_ = std::make_unique<QueryHandler>(
+        env_, metadata_, partitions_, *messages_, *delivery_, *retention_, !replica_->is_single(),
+        [this] { return check(wire::Op::READ); },
+        std::bind_front(&LeaderOffice::progress_of, this));
     groups_.set_provider(
         GroupKind::NATIVE,
         std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
@@ -251,6 +253,11 @@ RetentionHold LeaderOffice::retention_hold(TopicId topic_id) const {
 
 bool LeaderOffice::is_disk_full() const {
     return serving_ != nullptr && publisher_->admission().is_disk_full();
+}
+
+PartitionProgress LeaderOffice::progress_of(const Topic& topic, const Partition& partition) const {
+    if (compaction() == nullptr) return {};
+    return report_progress(topic, partition, *compaction(), groups_);
 }
 
 }  // namespace mortar

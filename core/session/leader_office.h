@@ -52,6 +52,7 @@ class LeaderOffice final : public Office, public Gate {
     const Delivery* delivery() const;
     RetentionHold retention_hold(TopicId topic_id) const;
     bool is_disk_full() const;
+    PartitionProgress progress_of(const Topic& topic, const Partition& partition) const;
 
   private:
     void build_services(LeaderEpoch leader_epoch);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/retention/companions.h"
 #include "core/retention/retention_service.h"
 #include "core/session/long_ids.h"
 #include "core/session/read_codec.h"
@@ -51,13 +52,15 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                            MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                           bool has_peers, std::function<Result<void>()> check_lease)
+                           bool has_peers, std::function<Result<void>()> check_lease,
+                           ReportProgress report_progress)
     : metadata_(metadata),
       partitions_(partitions),
       delivery_(delivery),
       retention_(retention),
       view_(env.clock, metadata, partitions, has_peers),
-      reader_(env, view_, messages, std::move(check_lease)) {}
+      reader_(env, view_, messages, std::move(check_lease)),
+      report_progress_(std::move(report_progress)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
                                   Reply reply, const Permissions* viewer, wire::TopicIds ids) {
@@ -102,6 +105,10 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
     MORTAR_TRY(check_can_name(ids, topic.topic_id));
     topic.hold = retention_.hold_of(topic.topic_id);
     conceal_group(topic.hold, request.name, viewer);
+    for (wire::PartitionDescription& partition : topic.partitions) {
+        std::optional<PartitionProgress::Transaction>& transaction = partition.progress.transaction;
+        if (transaction && viewer != nullptr && !viewer->may_monitor()) transaction->id.clear();
+    }
     return wire::encode_result(topic);
 }
 
@@ -143,6 +150,11 @@ Result<wire::TopicDescription> QueryHandler::describe_topic(Fiber& fiber, const 
         if (const Partition* partition = partitions_.find({topic_id, index})) {
             described.last_seq = std::max(trimmed, partition->readable_seq());
             described.size_bytes = partition->log().stats().size_bytes;
+            described.progress = report_progress_(*topic, *partition);
+        }
+        if (const Partition* companion = find_companion(partitions_, *topic, index)) {
+            described.size_bytes += companion->log().stats().size_bytes;
+            if (companion->is_quarantined()) described.is_available = false;
         }
         result.partitions.push_back(described);
     }

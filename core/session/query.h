@@ -22,9 +22,12 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 
 class QueryHandler {
   public:
+    using ReportProgress = std::function<PartitionProgress(const Topic&, const Partition&)>;
+
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                  MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                 bool has_peers, std::function<Result<void>()> check_lease);
+                 bool has_peers, std::function<Result<void>()> check_lease,
+                 ReportProgress report_progress);
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
@@ -44,6 +47,7 @@ class QueryHandler {
     RetentionService& retention_;
     TopicView view_;
     TopicReader reader_;
+    ReportProgress report_progress_;
 };
 
 }  // namespace mortar

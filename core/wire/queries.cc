@@ -79,7 +79,7 @@ std::vector<StoredMessage> take_messages(FieldReader& in) {
 }
 
 // Empty if the result ends before them, or has another tail. Their names ascend.
-TopicSettings settings_after_hold(FieldReader in) {
+TopicSettings settings_after_hold(FieldReader& in) {
     (void)in.u8("hold");
     (void)in.text("group", in.u16("group_len"));
     TopicSettings settings;
@@ -89,6 +89,47 @@ TopicSettings settings_after_hold(FieldReader in) {
         settings.emplace(name, in.text("value", in.u16("value_len")));
     }
     return in.has_failed() ? TopicSettings() : settings;
+}
+
+constexpr std::uint8_t HAS_COMPACTION = 1 << 0;
+constexpr std::uint8_t HAS_TRANSACTION = 1 << 1;
+
+void put_progress(ByteWriter& to, const PartitionProgress& progress) {
+    to.u8((progress.compaction ? HAS_COMPACTION : 0) |
+          (progress.transaction ? HAS_TRANSACTION : 0));
+    if (const auto& compaction = progress.compaction) {
+        to.u64(compaction->pass_count);
+        to.id(compaction->compacted_through);
+        to.id(compaction->pass_position);
+        to.id(compaction->pass_end);
+        to.u64(compaction->backlog_bytes);
+        put_text(to, compaction->error);
+    }
+    if (const auto& transaction = progress.transaction) {
+        to.id(transaction->producer_id);
+        to.id(transaction->first);
+        to.u64(transaction->age_ms);
+        to.u64(transaction->timeout_ms);
+        put_text(to, transaction->id);
+    }
+}
+
+// Empty if the result ends before it.
+PartitionProgress take_progress(FieldReader& in) {
+    PartitionProgress progress;
+    const std::uint8_t parts = in.u8("progress");
+    if ((parts & HAS_COMPACTION) != 0)
+        progress.compaction = {in.u64("passes"),
+                               in.id<Sequence>("compacted_through"),
+                               in.id<Sequence>("pass_position"),
+                               in.id<Sequence>("pass_end"),
+                               in.u64("backlog_bytes"),
+                               std::string(in.text("error", in.u16("error_len")))};
+    if ((parts & HAS_TRANSACTION) != 0)
+        progress.transaction = {in.id<ProducerId>("producer_id"), in.id<Sequence>("first_seq"),
+                                in.u64("age_ms"), in.u64("timeout_ms"),
+                                std::string(in.text("id", in.u16("id_len")))};
+    return in.has_failed() ? PartitionProgress() : progress;
 }
 
 template <class Write>
@@ -197,10 +238,16 @@ ByteVector encode_result(const TopicDescription& result) {
             to.u64(partition.size_bytes);
             to.u8(partition.is_available ? 1 : 0);
         });
-        if (result.hold.kind == RetentionHold::Kind::NONE && result.settings.empty()) return;
+        const bool has_progress = !std::ranges::all_of(
+            result.partitions, &PartitionProgress::is_empty, &PartitionDescription::progress);
+        const bool has_more = has_progress || !result.settings.empty();
+        if (result.hold.kind == RetentionHold::Kind::NONE && !has_more) return;
         to.u8(static_cast<std::uint8_t>(result.hold.kind));
         put_text(to, result.hold.group);
-        if (!result.settings.empty()) encode_settings(to, result.settings);
+        if (has_more) encode_settings(to, result.settings);
+        if (!has_progress) return;
+        for (const PartitionDescription& partition : result.partitions)
+            put_progress(to, partition.progress);
     });
 }
 
@@ -214,7 +261,10 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
                                     in.u64("size_bytes"), take_bool(in, "is_available")};
     });
     topic.hold = read_hold(in);
-    topic.settings = settings_after_hold(in);
+    FieldReader tail = in;
+    topic.settings = settings_after_hold(tail);
+    for (PartitionDescription& partition : topic.partitions)
+        partition.progress = take_progress(tail);
     return in.finish_with_tail(topic);
 }
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/base/group_kind.h"
+#include "core/base/partition_progress.h"
 #include "core/base/result.h"
 #include "core/base/topic_settings.h"
 #include "core/wire/messages.h"
@@ -56,6 +57,7 @@ struct PartitionDescription {
     Sequence last_seq;
     std::uint64_t size_bytes = 0;
     bool is_available = true;  // otherwise last_seq may be too low
+    PartitionProgress progress = {};
 };
 struct TopicDescription {
     TopicId topic_id;

@@ -226,6 +226,22 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_topics_over_limit gauge
 # HELP mortarmq_partitions_offline Partitions of which no node is known to have all messages.
 # TYPE mortarmq_partitions_offline gauge
+# HELP mortarmq_compaction_backlog_bytes Estimated bytes that are not compacted yet.
+# TYPE mortarmq_compaction_backlog_bytes gauge
+# HELP mortarmq_compaction_passes_total Finished compaction passes, in all partitions.
+# TYPE mortarmq_compaction_passes_total counter
+# HELP mortarmq_compaction_failing_partitions Partitions whose last attempt at compaction failed.
+# TYPE mortarmq_compaction_failing_partitions gauge
+# HELP mortarmq_compaction_read_bytes_total Bytes that this leader has read for compaction.
+# TYPE mortarmq_compaction_read_bytes_total counter
+# HELP mortarmq_compaction_written_bytes_total Bytes that this leader has written for compaction.
+# TYPE mortarmq_compaction_written_bytes_total counter
+# HELP mortarmq_compaction_removed_total Messages that this leader has removed by compaction.
+# TYPE mortarmq_compaction_removed_total counter
+# HELP mortarmq_compaction_key_map_bytes Memory that compaction uses for keys.
+# TYPE mortarmq_compaction_key_map_bytes gauge
+# HELP mortarmq_transaction_age_seconds Age of the oldest transaction that holds a partition back.
+# TYPE mortarmq_transaction_age_seconds gauge
 )");
 }
 
@@ -291,7 +307,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 80 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 96 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -61,6 +61,49 @@ TEST(StoredSettings, turn_into_retention_limits) {
                     .is(ErrorCode::INVALID_CONFIG));
 }
 
+TEST(StoredSettings, limit_retention_only_with_delete) {
+    TopicSettings settings{{SETTING_RETENTION_MS, "5"}};
+    for (const auto& [policy, max_age_ms] :
+         {std::pair{"compact", 0U}, {"delete, compact", 5U}, {"", 0U}, {"delete", 5U}}) {
+        const ChangedSettings changed =
+            change_settings(settings, {{SettingChange{SETTING_CLEANUP_POLICY, policy}}}, 1).value();
+        EXPECT_EQ(changed.retention.max_age_ms, max_age_ms) << policy;
+        settings = changed.settings;
+    }
+    EXPECT_TRUE(set_one(SETTING_CLEANUP_POLICY, "compacted").is(ErrorCode::INVALID_CONFIG));
+}
+
+TEST(Companions, follow_their_source_and_refuse_steps_that_would_lose_messages) {
+    constexpr TopicId COMPANION(3);
+    const auto step = [](std::uint64_t through, std::uint64_t last_chunk) {
+        const PartitionCompaction state{.pass = 1,
+                                        .log_through = Sequence(through),
+                                        .cursor = Sequence(through),
+                                        .pass_end = Sequence(90),
+                                        .pass_last = Sequence(last_chunk)};
+        return CompactionAdvanced{{CompactionStep{{ORDERS, PartitionIndex(1)}, state}}};
+    };
+    Catalog catalog;
+    commit(catalog, FormatRaised{4});
+    commit(catalog, TopicCreated{"orders", 2, {}, {{SETTING_CLEANUP_POLICY, "compact"}}});
+    commit(catalog, TopicCreated{companion_name(ORDERS), 1});
+    EXPECT_FALSE(catalog.validate(step(50, 2)).ok());
+    commit(catalog, PartitionsAdded{COMPANION, 2});
+    commit(catalog, step(50, 2));
+    EXPECT_EQ(catalog.find_topic(ORDERS)->retention.trimmed_through(1), Sequence(0));
+    EXPECT_EQ(catalog.find_topic(ORDERS)->log_trimmed_through(1), Sequence(50));
+    EXPECT_EQ(catalog.known_end(*catalog.find_topic(COMPANION), 1), Sequence(2));
+    commit(catalog, TopicTrimmed{COMPANION, {Sequence(0), Sequence(4)}});
+    for (const MutationBody& refused : std::vector<MutationBody>{
+             step(49, 5), step(60, 4), TopicDeleted{COMPANION}, PartitionsAdded{COMPANION, 3},
+             TopicCreated{"$compacted.01", 1}, TopicCreated{companion_name(COMPANION), 1}})
+        EXPECT_FALSE(catalog.validate(refused).ok()) << mutation_name(refused);
+    commit(catalog, TopicDeleted{ORDERS});
+    commit(catalog, step(60, 5));
+    commit(catalog, TopicDeleted{COMPANION});
+    EXPECT_TRUE(catalog.topics().empty());
+}
+
 TEST(RulesOfRecords, include_their_limits) {
     const RecordRules rules(TopicSettings{{SETTING_BATCH_BYTES, "100"},
                                           {SETTING_TIMESTAMP_DIFFERENCE, "10"},

@@ -163,7 +163,11 @@ void add_topics_describe(cmdline::App& topics, Invocation& invocation) {
                  "  mortarmq topics describe orders --json\n"
                  "\nColumns: partition, first, last, messages, size_bytes, state. first and last "
                  "are sequences. A\n"
-                 "terminal and --json also show the totals and the retention.\n");
+                 "terminal and --json also show the totals and the retention. messages includes "
+                 "the sequences\n"
+                 "that compaction and transactions left empty. Standard error or --json shows the "
+                 "progress of\n"
+                 "compaction, and any transaction that consumers wait for.\n");
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include "core/client/queries.h"
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/connection_notes.h"
+#include "tools/programs/cli/topic_progress.h"
 
 namespace mortar::cli {
 namespace {
@@ -30,8 +31,11 @@ ordered_json topic_json(const std::string& name, const wire::TopicDescription& t
                               {"commit_seq", partition.last_seq.value},
                               {"size_bytes", partition.size_bytes},
                               {"state", partition.is_available ? "active" : "unavailable"}});
+        if (!partition.progress.is_empty())
+            partitions.back().update(progress_json(partition.progress));
     }
     ordered_json retention = retention_json(topic.policy);
+    if (cleanup_policy(topic.settings).compacts) retention["compact"] = true;
     retention["held_by"] =
         topic.hold.group.empty() ? ordered_json() : ordered_json(topic.hold.group);
     if (!topic.hold.reason().empty()) retention["hold_reason"] = topic.hold.reason();

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "core/client/admin.h"
+#include "core/client/queries.h"
 #include "core/retention/kafka_groups.h"
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/kafka_groups.h"
@@ -16,11 +17,19 @@ namespace mortar::cli {
 namespace {
 using nlohmann::ordered_json;
 
-void print_altered(const Session& session, const RetentionPolicy& policy) {
-    const ordered_json retention =
-        session.options.json ? retention_json(policy) : ordered_json(policy_text(policy));
+void print_altered(const Session& session, const RetentionPolicy& policy, bool compacts) {
+    ordered_json retention =
+        session.options.json ? retention_json(policy) : ordered_json(policy_text(policy, compacts));
+    if (compacts && session.options.json) retention["compact"] = true;
     print_table(session.options, {"result", "retention"},
                 {{"result", "altered"}, {"retention", retention}});
+}
+
+// The change is made, so a query that fails only costs this detail.
+bool is_compacted(Fiber& fiber, Session& session, client::Link& link, const std::string& name) {
+    const Result<wire::TopicDescription> topic =
+        client::describe_topic(fiber, {session.env, link, session.connect_deadline()}, name);
+    return topic.ok() && cleanup_policy(topic->settings).compacts;
 }
 
 // The purge is done, so a query that fails only costs this detail.
@@ -134,7 +143,9 @@ int topics_alter(Fiber& fiber, Session& session, const TopicsAlter& arguments) {
             given.fields() == 0 ? manage({wire::ManageAction::DESCRIBE})
                                 : manage({wire::ManageAction::ALTER, given.fields(), wanted});
         if (!after.ok()) return report(after.error());
-        print_altered(session, after->policy);
+        print_altered(session, after->policy,
+                      Features(after->format).compaction &&
+                          is_compacted(fiber, session, link, arguments.name));
         if (arguments.partition_count != 0 && !given.max_bytes && after->policy.max_bytes != 0 &&
             after->policy.max_bytes == before->policy.max_bytes)
             print_stderr("all partitions share the unchanged size limit; --max-size raises it\n");

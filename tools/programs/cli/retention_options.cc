@@ -64,8 +64,9 @@ bool drops_without_limit(const RetentionPolicy& policy) {
     return policy.drops_unsettled && policy.max_age_ms == 0 && policy.max_bytes == 0;
 }
 
-std::string policy_text(const RetentionPolicy& policy) {
+std::string policy_text(const RetentionPolicy& policy, bool compacts) {
     std::vector<std::string> parts;
+    if (compacts) parts.emplace_back("compact");
     if (policy.max_age_ms > 0) parts.push_back("max-age=" + age_limit_text(policy.max_age_ms));
     if (policy.max_bytes > 0) parts.push_back("max-size=" + size_limit_text(policy.max_bytes));
     if (policy.when_settled) parts.emplace_back("when-settled");

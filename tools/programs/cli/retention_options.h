@@ -38,7 +38,7 @@ struct SettingOptions {
 bool drops_without_limit(const RetentionPolicy& policy);
 
 // Such as max-age=7d,when-settled; none for a policy that keeps everything.
-std::string policy_text(const RetentionPolicy& policy);
+std::string policy_text(const RetentionPolicy& policy, bool compacts = false);
 
 // Warns on standard error if the size limit is too small for so many partitions.
 void warn_of_small_limit(const RetentionPolicy& policy, std::uint16_t partition_count);

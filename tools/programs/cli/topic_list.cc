@@ -9,6 +9,7 @@
 #include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
+#include "tools/programs/cli/topic_progress.h"
 
 namespace mortar::cli {
 
@@ -97,7 +98,8 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
                         {"retention", retention}};
     if (is_json) return row;
     row["size"] = size_column(size);
-    if (retention.is_object()) row["retention"] = policy_text(policy_of(retention));
+    if (retention.is_object())
+        row["retention"] = policy_text(policy_of(retention), retention.contains("compact"));
     row["held_by"] = holder_column(retention);
     return row;
 }
@@ -108,12 +110,16 @@ ordered_json partition_row(const ordered_json& partition) {
     const ordered_json& last = partition.at("commit_seq");
     ordered_json count;
     if (!last.is_null()) count = std::max(last.get<std::uint64_t>() + 1, first) - first;
-    return {{"partition", partition.at("partition")},
-            {"first", first},
-            {"last", last},
-            {"messages", count},
-            {"size_bytes", field_or_null(partition, "size_bytes")},
-            {"state", partition.at("state")}};
+    ordered_json row = {{"partition", partition.at("partition")},
+                        {"first", first},
+                        {"last", last},
+                        {"messages", count},
+                        {"size_bytes", field_or_null(partition, "size_bytes")},
+                        {"state", partition.at("state")}};
+    for (const char* name : {"compaction", "transaction"}) {
+        if (partition.contains(name)) row[name] = partition.at(name);
+    }
+    return row;
 }
 
 }  // namespace
@@ -155,6 +161,8 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         rows);
     for (const auto& setting : settings.items())
         print_stderr("setting {}={}\n", as_column(setting.key()), as_column(setting.value()));
+    for (const ordered_json& row : rows)
+        explain_progress(row);
     const ordered_json retention = field_or_null(topic, "retention");
     explain_hold(retention);
     if (total > 0 && policy_of(retention).when_settled &&

@@ -104,6 +104,7 @@ struct BrokerParts {
     CatalogListeners catalog_listeners() {
         return {[this](const Mutation& mutation) {
                     if (trimmer != nullptr) trimmer->on_applied(mutation);
+                    if (office != nullptr) office->on_applied(mutation);
                     if (kafka_node != nullptr) kafka_node->controller.on_catalog_changed();
                 },
                 [this] { end_revoked_connections(); }};
@@ -341,6 +342,12 @@ void Broker::build_replica() {
     const Config& config = options_.config;
     LeaderOffice::Options office;
     office.message_cache_bytes = parts.memory.message_cache_bytes;
+    office.compaction = options_.compaction;
+    if (office.compaction.key_map_bytes == 0) {
+        office.compaction.key_map_bytes = config.compaction_memory_bytes > 0
+                                              ? config.compaction_memory_bytes
+                                              : parts.memory.key_map_bytes;
+    }
     office.delivery.delivery_max_attempts = config.delivery_max_attempts;
     office.delivery.delivery_lease = milliseconds(config.delivery_lease_ms);
     office.delivery.poll_max_wait = milliseconds(config.poll_max_wait_ms);

@@ -12,7 +12,7 @@ struct PartitionCompactionStatus {
     bool is_running = false;
     std::uint64_t dirty_bytes = 0;  // not compacted yet; an estimate
     std::uint64_t clean_bytes = 0;  // in the companion; an estimate
-    std::string error = {};         // why the last attempt failed, or empty
+    std::string error = {};         // why several attempts in a row have failed, or empty
 };
 
 // The totals count from the start of this leadership.

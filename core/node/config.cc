@@ -575,6 +575,10 @@ constexpr Key KEYS[] = {
     number_key<&Config::memory_max_bytes>(
         "memory_max_bytes", "memory that the node stays within, 512 MiB..1 TiB",
         "536870912..1099511627776", MEMORY_BYTES_MIN, MEMORY_BYTES_MAX),
+    number_key<&Config::compaction_memory_bytes>(
+        "compaction_memory_bytes",
+        "memory for the keys of a compaction pass; 0 derives it from memory_max_bytes",
+        "0..68719476736", 0, std::uint64_t{64} << 30),
     number_key<&Config::metadata_snapshot_records>(
         "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
         "64..1048576", 64, 1'048'576),

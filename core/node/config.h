@@ -49,6 +49,7 @@ struct Config {
     std::uint32_t credit_initial_count = 256;
     std::uint32_t group_members_max = 1'024;
     std::uint64_t memory_max_bytes = 2'147'483'648;
+    std::uint64_t compaction_memory_bytes = 0;
     std::uint32_t metadata_snapshot_records = 8'192;
     bool direct_io = true;
     bool metrics_enabled = true;

@@ -34,6 +34,7 @@ MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
     budgets.full_read_count = share / wire::READ_BYTES_MAX;
     budgets.message_cache_bytes = std::max(share / 2, LARGEST_FRAME_BYTES);
     budgets.kafka_group_bytes = share / 2;
+    budgets.key_map_bytes = 4 * share;
     return budgets;
 }
 

@@ -20,6 +20,7 @@ struct MemoryBudgets {
     std::uint64_t full_read_count = 0;
     std::uint64_t message_cache_bytes = 0;
     std::uint64_t kafka_group_bytes = 0;  // their offsets and members together may take twice this
+    std::uint64_t key_map_bytes = 0;      // of compaction
 };
 
 // memory_max_bytes is at least MEMORY_BYTES_MIN.

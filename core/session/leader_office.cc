@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "core/compact/compactor.h"
 #include "core/deliver/delivery_service.h"
 #include "core/fiber/deadline.h"
 #include "core/import/import_handler.h"
@@ -57,6 +58,7 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     build_handlers();
     keeper_.set_delivery(delivery_.get());
     publisher_->start(fibers_);
+    compactor_->start();
     if (!replica_->is_single())
         fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
     if (term_listener_ != nullptr) term_listener_->on_term_started(*serving_, *retention_, fibers_);
@@ -91,6 +93,11 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     term.is_writable = [this] { return replica_->is_writable(); };
     term.pace = pace_.get();
     publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
+    compactor_ = std::make_unique<Compactor>(
+        CompactionParts{env_, metadata_, partitions_, *publisher_, *pace_, messages_->stored(),
+                        TopicView(env_.clock, metadata_, partitions_, term.has_peers),
+                        term.is_writable, options_.compaction},
+        fibers_);
     delivery.backlog_pace = &publisher_->backlog_pace();
     delivery.on_loaded = [this](Group& fibers) { retention_->start(fibers); };
     backups_ = std::make_unique<BackupSource>(
@@ -155,6 +162,7 @@ void LeaderOffice::leave_office() {
     door_.reset();
     pace_->release();
     publisher_->end_term();
+    compactor_->stop();
     retention_->stop();
     delivery_->stop();
     if (term_listener_ != nullptr) term_listener_->on_term_ended();
@@ -182,6 +190,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     give_up_.reset();
     topics_.reset();
     retention_.reset();
+    compactor_.reset();
     backups_.reset();
     publisher_.reset();
     delivery_.reset();
@@ -221,6 +230,10 @@ void LeaderOffice::pace_producers(Fiber& fiber) {
     }
 }
 
+void LeaderOffice::on_applied(const Mutation& mutation) {
+    if (compactor_ != nullptr) compactor_->on_applied(mutation);
+}
+
 bool LeaderOffice::has_pending() const {
     return serving_ != nullptr && (publisher_->has_pending() || delivery_->has_pending());
 }
@@ -245,6 +258,10 @@ Result<void> LeaderOffice::check(wire::Op op) const {
 
 const Delivery* LeaderOffice::delivery() const {
     return delivery_.get();
+}
+
+const CompactionStatus* LeaderOffice::compaction() const {
+    return compactor_.get();
 }
 
 RetentionHold LeaderOffice::retention_hold(TopicId topic_id) const {

@@ -10,6 +10,8 @@
 
 #include <memory>
 
+#include "core/compact/compaction_options.h"
+#include "core/compact/compaction_status.h"
 #include "core/fiber/group.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/node.h"
@@ -17,6 +19,7 @@
 
 namespace mortar {
 
+class Compactor;
 class DeliveryService;
 
 class LeaderOffice final : public Office, public Gate {
@@ -30,6 +33,7 @@ class LeaderOffice final : public Office, public Gate {
         std::uint16_t initial_format = 1;  // of a new cluster
         std::uint16_t format_max = 1;      // to which an upgrade raises it
         std::size_t message_cache_bytes = MESSAGE_CACHE_BYTES;
+        CompactionOptions compaction = {};
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);
@@ -38,6 +42,7 @@ class LeaderOffice final : public Office, public Gate {
     void set_replica(ReplicaNode* replica) { replica_ = replica; }
     void set_term_listener(TermListener* listener) { term_listener_ = listener; }
     GroupDirectory& groups() { return groups_; }
+    void on_applied(const Mutation& mutation);
 
     Result<void> take_office(Fiber& fiber, LeaderEpoch leader_epoch) override;
     void leave_office() override;
@@ -50,6 +55,7 @@ class LeaderOffice final : public Office, public Gate {
     ProducePace& pace() const override { return *pace_; }
     // For /stats and checkers; nothing while this node does not lead.
     const Delivery* delivery() const;
+    const CompactionStatus* compaction() const;
     RetentionHold retention_hold(TopicId topic_id) const;
     bool is_disk_full() const;
     PartitionProgress progress_of(const Topic& topic, const Partition& partition) const;
@@ -75,6 +81,7 @@ class LeaderOffice final : public Office, public Gate {
     std::unique_ptr<Publisher> publisher_;
     std::unique_ptr<BackupSource> backups_;
     std::unique_ptr<RetentionService> retention_;
+    std::unique_ptr<Compactor> compactor_;
     std::unique_ptr<TopicAdmin> topics_;
     std::unique_ptr<GiveUpHandler> give_up_;
     std::unique_ptr<ManageHandler> manage_;

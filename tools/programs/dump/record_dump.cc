@@ -4,8 +4,10 @@
 #include <iostream>
 
 #include "core/base/hash.h"
+#include "core/batch/chunk.h"
 #include "core/batch/extensions.h"
 #include "core/batch/kafka_batch.h"
+#include "core/batch/marker.h"
 #include "core/ledger/ledger_event.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
@@ -158,7 +160,42 @@ void print_span(const Record& record, std::size_t file_offset) {
             std::cout << " compression=" << kafka::name_of(view->compression)
                       << " messages=" << view->count;
     }
+    if (is_transactional(record)) std::cout << " transaction_of=" << record.producer_id.value;
+    if (const std::optional<Marker> marker = marker_of(record))
+        std::cout << " marker=" << (marker->is_commit ? "commit" : "abort");
     std::cout << "\n";
+}
+
+bool print_messages(const Record& record, std::size_t file_offset, bool first_of_batch) {
+    const std::size_t bytes = record_bytes(record);
+    if (!has_span(record.kind)) return print_plain(record, file_offset, bytes, first_of_batch);
+    print_span(record, file_offset);
+    if (is_marker(record)) return true;
+    bool sound = true;
+    const Result<void> read = for_each_message(record, [&](const Record& message) {
+        sound = print_plain(message, file_offset, bytes, first_of_batch) && sound;
+        first_of_batch = false;
+    });
+    if (!read.ok())
+        std::cout << "DAMAGE offset=" << file_offset << " " << read.error().detail << "\n";
+    return sound && read.ok();
+}
+
+bool print_chunk(const Record& chunk, std::size_t file_offset) {
+    RecordBatch survivors;
+    const Result<ChunkHead> head = decode_chunk(chunk, survivors);
+    if (!head.ok()) {
+        std::cout << "DAMAGE offset=" << file_offset << " " << head.error().detail << "\n";
+        return false;
+    }
+    std::cout << "chunk offset=" << file_offset << " bytes=" << record_bytes(chunk)
+              << " sequence=" << chunk.sequence.value << " pass=" << head->pass
+              << " first=" << head->first.value << " last=" << head->last.value
+              << " pass_end=" << head->pass_end.value << "\n";
+    bool sound = true;
+    for (const Record& survivor : survivors.records)
+        sound = print_messages(survivor, file_offset, false) && sound;
+    return sound;
 }
 
 }  // namespace
@@ -168,17 +205,8 @@ void enable_values() {
 }
 
 bool print_record(const Record& record, std::size_t file_offset, bool first_of_batch) {
-    const std::size_t bytes = record_bytes(record);
-    if (!has_span(record.kind)) return print_plain(record, file_offset, bytes, first_of_batch);
-    print_span(record, file_offset);
-    bool sound = true;
-    const Result<void> read = for_each_message(record, [&](const Record& message) {
-        sound = print_plain(message, file_offset, bytes, first_of_batch) && sound;
-        first_of_batch = false;
-    });
-    if (!read.ok())
-        std::cout << "DAMAGE offset=" << file_offset << " " << read.error().detail << "\n";
-    return sound && read.ok();
+    if (find_extension(record, Extension::CHUNK_INDEX)) return print_chunk(record, file_offset);
+    return print_messages(record, file_offset, first_of_batch);
 }
 
 }  // namespace mortar::dump

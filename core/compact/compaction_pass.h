@@ -1,0 +1,69 @@
+// A CompactionPass maps the keys of one partition's new messages, and then copies all survivors to the companion, oldest first.
+// Errors:    those of StoredReader, KeyScanner, RecordFilter and StepQueue. Another object can continue after any of them.
+// Suspends:  run.
+// Invariant: a message goes only if it is aborted, is before the visible start, is an expired tombstone, or has the key of a later
+//            stable one. All of a pass is filtered by all keys up to its end, so it ends with each key at most once.
+//            Chunks end where records of the main log do.
+#pragma once
+
+#include "core/batch/chunk.h"
+#include "core/batch/record_filter.h"
+#include "core/compact/compaction_pace.h"
+#include "core/compact/key_map.h"
+#include "core/compact/key_scanner.h"
+#include "core/compact/step_queue.h"
+
+namespace mortar {
+
+struct PassPlan {
+    PartitionKey source;
+    PartitionCompaction state;  // the latest; a pass that it has begun is continued
+    Sequence limit;             // of the pass's end
+    Sequence expired_through;
+};
+
+class CompactionPass {
+  public:
+    enum class Outcome : std::uint8_t { REACHED_LIMIT, MAP_FILLED };
+    // All outlive it.
+    struct Tools {
+        CompactionParts& parts;
+        StepQueue& steps;
+        CompactionPace& pace;
+        kafka::CodecPool& codecs;
+    };
+
+    CompactionPass(const Tools& tools, PassPlan plan, const Hash128& secret);
+
+    // Its last step may still be queued.
+    Result<Outcome> run(Fiber& fiber);
+
+  private:
+    Result<Outcome> map_keys(Fiber& fiber);
+    Result<bool> map_record(const Record& record);
+    Result<void> copy_survivors(Fiber& fiber);
+    Result<void> copy_record(Fiber& fiber, const Record& record);
+    bool survives(const ScannedMessage& message) const;
+    bool is_switch_due() const;
+    Result<void> end_chunk(Fiber& fiber, Sequence last);
+    // Skips what is before the visible start, so it is empty at the end. Markers and aborted batches become gaps.
+    Result<RecordBatch> read(Fiber& fiber, Sequence from, Sequence through);
+    void prefetch(std::span<const ScannedMessage> messages) const;
+
+    CompactionParts& parts_;
+    StepQueue& steps_;
+    CompactionPace& pace_;
+    PassPlan plan_;
+    Yielder yielder_;
+    KeyScanner scanner_;
+    KeyMap keys_;
+    KeptMessages kept_;
+    RecordFilter filter_;
+    ChunkHead head_;  // of the chunk being written
+    ChunkWriter chunk_;
+    bool has_begun_chunk_ = false;
+    Sequence visible_first_;
+    std::uint64_t unswitched_bytes_ = 0;  // of the source
+};
+
+}  // namespace mortar

@@ -1,0 +1,66 @@
+// The Compactor compacts all partitions of compacted topics, one at a time, for one term of a leader (docs/compaction.md).
+// Shape:    a round visits each partition. It adopts chunks that the catalog does not know yet, or runs one pass if that is due.
+//           A partition that fails is tried again later, and delays no other. Without a compacted topic it has no fiber.
+// Suspends: nothing that is public.
+#pragma once
+
+#include "core/compact/compaction_pass.h"
+#include "core/fiber/group.h"
+
+namespace mortar {
+
+class Compactor final : public CompactionStatus {
+  public:
+    // The group outlives it, and is joined before it is destroyed.
+    Compactor(CompactionParts parts, Group& fibers);
+
+    void start();
+    // It appends nothing afterwards.
+    void stop();
+    void on_applied(const Mutation& mutation);
+
+    PartitionCompactionStatus status_of(PartitionKey key) const override;
+    CompactionStats stats() const override;
+
+  private:
+    struct History {
+        Sequence reached_limit;  // of the last pass; the rest up to it is part of a record
+        MonoTime rested_at;      // until then, expired tombstones alone start no pass
+    };
+    struct Failure {
+        int count = 0;  // in a row
+        MonoTime retry_at;
+        std::string reason;
+    };
+
+    void watch(const Topic* topic);
+    void run(Fiber& fiber);
+    // Returns how many partitions it has visited.
+    Result<std::size_t> run_round(Fiber& fiber);
+    Result<std::size_t> visit_topic(Fiber& fiber, TopicId topic_id, bool ticks);
+    Result<void> visit(Fiber& fiber, PartitionKey key);
+    Result<void> adopt_chunks(Fiber& fiber, PartitionKey key, const PartitionCompaction& before);
+    std::optional<PassPlan> plan_pass(const Topic& topic, const Partition& partition);
+    Result<void> run_pass(Fiber& fiber, const PassPlan& plan);
+    void on_outcome(PartitionKey key, const Result<void>& outcome);
+    void forget(TopicId topic_id);
+
+    CompactionParts parts_;
+    Group& fibers_;
+    TombstoneClocks clocks_;
+    StepQueue steps_;
+    CompactionPace pace_;
+    kafka::CodecPool codecs_;
+    std::optional<FiberId> fiber_id_;
+    bool is_active_ = false;
+    Hash128 secret_ = {};
+    std::map<TopicId, CompactionSettings> topics_;
+    std::map<PartitionKey, History> histories_;
+    std::map<PartitionKey, Failure> failures_;
+    std::optional<PartitionKey> running_;
+    bool is_behind_ = false;  // a pass of this round stopped short of its limit
+    MonoTime started_at_;
+    MonoTime next_tick_at_;
+};
+
+}  // namespace mortar

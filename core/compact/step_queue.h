@@ -1,0 +1,75 @@
+// StepQueue appends chunks and, once they are committed, switches readers to them. Many partitions share one mutation.
+// Errors:    a partition's step that fails is dropped and reported to the listener; its chunks are adopted later.
+//            NO_SPACE, CANCELLED, and those of TopicView and Publisher.
+// Suspends:  what takes Fiber&.
+// Invariant: a step is proposed only after its chunks are committed, and only on top of the state from which it was made.
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "core/compact/compaction_parts.h"
+#include "core/compact/tombstone_clocks.h"
+
+namespace mortar {
+
+class StepQueue {
+  public:
+    using OnStep = std::function<void(PartitionKey source, const Result<void>& outcome)>;
+
+    StepQueue(CompactionParts& parts, TombstoneClocks& clocks, OnStep on_step)
+        : parts_(parts), clocks_(clocks), on_step_(std::move(on_step)) {}
+
+    // `state` is the partition's latest one, queued or committed. The chunk advances it.
+    Result<void> append(Fiber& fiber, PartitionKey source, const Record& chunk,
+                        PartitionCompaction& state);
+    // `before` is the partition's latest state.
+    void add(PartitionKey source, const PartitionCompaction& before,
+             const PartitionCompaction& after);
+    void add_tick(TopicId source) { ticks_.insert(source); }
+    void on_backup_ended() { backup_ended_.notify_all(); }
+
+    bool has_step(PartitionKey source) const { return steps_.contains(source); }
+    bool is_full() const;
+    // Leaves the queue empty. CANCELLED only.
+    Result<void> commit(Fiber& fiber);
+    // Sizes the current step by the free space, unless that is done.
+    Result<void> reserve_space(Fiber& fiber);
+
+  private:
+    struct Step {
+        PartitionCompaction before;
+        PartitionCompaction after;
+        Sequence companion_trimmed = {};
+        Result<void> outcome = {};
+    };
+    struct SentChunk {
+        PartitionKey source;
+        Sequence sequence;
+        std::uint64_t bytes = 0;
+    };
+
+    Result<void> wait_for_turn(Fiber& fiber);
+    Result<void> wait_committed(Fiber& fiber, PartitionKey source, Sequence chunk,
+                                MonoTime deadline);
+    Result<void> prepare(Fiber& fiber, PartitionKey source, Step& step, MonoTime deadline);
+    Result<Sequence> last_replaced_chunk(Fiber& fiber, PartitionKey source,
+                                         const PartitionCompaction& state);
+    Result<void> propose(Fiber& fiber);
+    Result<MutationBody> make_mutation();
+    Result<void> check_current(PartitionKey source, const Step& step) const;
+    Result<void> pause(Fiber& fiber) const;
+
+    CompactionParts& parts_;
+    TombstoneClocks& clocks_;
+    OnStep on_step_;
+    std::map<PartitionKey, Step> steps_;
+    std::set<TopicId> ticks_;
+    std::deque<SentChunk> sent_;  // not known to be committed
+    std::uint64_t sent_bytes_ = 0;
+    std::optional<std::uint64_t> room_bytes_;  // what the current step may still write
+    bool lacks_space_ = false;
+    Event backup_ended_;
+};
+
+}  // namespace mortar

@@ -22,7 +22,8 @@ constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,         accept_size_l
                                          accept_lost_partition,    accept_kafka_groups,
                                          accept_corrupt_offsets,   accept_running_clients,
                                          accept_directory_parts,   accept_bad_blocks,
-                                         accept_batches,           accept_gaps};
+                                         accept_batches,           accept_gaps,
+                                         accept_compaction};
 
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
@@ -47,12 +48,14 @@ Params quiet_params(const Params& of_run) {
 // What a test needs, whatever the run has drawn.
 Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
     std::map<std::string, std::uint64_t> pins(of_run.all().begin(), of_run.all().end());
-    if (test == accept_kafka_groups || test == accept_corrupt_offsets || test == accept_batches) {
+    if (test == accept_kafka_groups || test == accept_corrupt_offsets || test == accept_batches ||
+        test == accept_compaction) {
         pins["kafka"] = 1;
         pins["kafka_join_delay_ms"] = 0;
     }
     if (test == accept_corrupt_offsets) pins["nodes"] = 1;
-    if (test == accept_batches || test == accept_gaps) pins["format"] = FORMAT_STARTS_AT_4;
+    if (test == accept_batches || test == accept_gaps || test == accept_compaction)
+        pins["format"] = FORMAT_STARTS_AT_4;
     return {0, pins};
 }
 

@@ -42,6 +42,7 @@ Result<void> accept_directory_parts(Site& site);
 Result<void> accept_bad_blocks(Site& site);
 Result<void> accept_gaps(Site& site);
 Result<void> accept_batches(Site& site);
+Result<void> accept_compaction(Site& site);
 
 // Part of accept_election_rules.
 Result<void> expect_late_votes_to_be_safe(Site& site);

@@ -39,6 +39,17 @@ FlowLimits flow_limits(const Params& params) {
     return limits;
 }
 
+CompactionOptions compaction_options(const Params& params) {
+    constexpr std::uint64_t CHUNKS_PER_STEP = 3;
+    CompactionOptions options;
+    options.key_map_bytes = params["compaction_map_bytes"];
+    options.chunk_bytes = params["compaction_chunk_bytes"];
+    options.step_bytes = CHUNKS_PER_STEP * options.chunk_bytes;
+    options.dirty_bytes_min = 1'024;
+    options.grace = options.interval = RETENTION_EVERY;
+    return options;
+}
+
 void fill_view(ReplicaView& view, const Broker& broker, const SimClock& clock) {
     const std::optional<OfficeHeld> held = broker.office_held();
     if (!held) return;
@@ -104,6 +115,7 @@ BrokerOptions BrokerNode::options() const {
     options.format_max = std::max<std::uint16_t>(format_plan(params_).last, 2);
     options.journal = journal_options(params_);
     options.flow = flow_limits(params_);
+    options.compaction = compaction_options(params_);
     options.retention_interval = RETENTION_EVERY;
     options.reserve_bytes = SMALL_RESERVE_BYTES;
     options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));

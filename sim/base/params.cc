@@ -162,6 +162,10 @@ std::vector<Row> load_rows() {
          one_of({0, 0, 0, 0, 0, 1})},
         {LOAD, "backups", "", "1 = backups are taken while the faults last", 0, 1,
          one_of({0, 0, 1})},
+        {LOAD, "compaction", "",
+         "a table in a topic with 1 = compact, 2 = compact,delete; needs format 4, which a pin "
+         "implies",
+         0, 2, one_of({1, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {LOAD, "idle_topics", "", "further topics, each with a group and a message", 0, 30000,
          rarely(16, 16, {0})},
         {LOAD, "kafka", "", "1 = Kafka clients take part; needs format 3 or 4, which a pin implies",
@@ -283,6 +287,10 @@ std::vector<Row> broker_rows() {
          one_of({300, 3000, 10000})},
         {BROKER, "journal_batch_bytes", "bytes", "size at which a batch skips the journal", 512,
          16777216, one_of({2048, 16384, 262144})},
+        {BROKER, "compaction_map_bytes", "bytes", "memory for the keys of a pass", 96, 1073741824,
+         one_of({192, 384, 16384})},
+        {BROKER, "compaction_chunk_bytes", "bytes", "size of a chunk; a step copies three", 64,
+         131072, one_of({400, 1500, 16384})},
 
         {OPERATOR, "retention", "", "0 none, 1 when settled, 2 by age, 3 by size, 4 purges", 0, 4,
          one_of({0, 0, 1, 2, 3, 4})},
@@ -299,8 +307,8 @@ std::vector<Row> broker_rows() {
          DRILL_NAMES.size(),
          one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
         {OPERATOR, "acceptance", "", "a test on a new cluster", 0, ACCEPTANCE_NAMES.size(),
-         one_of({0, 0, 0, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
-                 6, 7, 8, 9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})},
+         one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
+                 6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})},
         {OPERATOR, "regression", "",
          "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0,
          REGRESSION_NAMES.size(), one_of({0})},
@@ -351,6 +359,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("kafka", 0);
     if (version->second <= 6) pins.try_emplace("growth", 0);
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
+    if (version->second <= 7) pins.try_emplace("compaction", 0);
     if (version->second <= 7) pins.try_emplace("saturation", 0);
     if (version->second <= 7) pins.try_emplace("kafka_model", 0);
     if (version->second <= 7) pins.try_emplace("kafka_batches", 0);
@@ -379,7 +388,7 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     add_implied_pins(fixed, is_wide);
     const std::uint64_t newest_format =
         earlier_draw(pins, "format") != nullptr ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4;
-    for (const char* name : {"kafka", "long_ids"}) {
+    for (const char* name : {"compaction", "kafka", "long_ids"}) {
         if (const auto pin = pins.find(name); pin != pins.end() && pin->second != 0)
             fixed.try_emplace("format", newest_format);
     }

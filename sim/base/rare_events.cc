@@ -503,6 +503,15 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
         {BOTH, "kafka checker: a stale generation commits", "it must be refused"},
 
+        // Compaction.
+        {BOTH, "compaction: the key map is full", "the pass ends early, and another follows"},
+        {BOTH, "compaction: tombstones have expired", "a pass begins without new messages"},
+        {BOTH, "compaction: chunks are appended", "a moment for an ambush"},
+        {BOTH, "compaction: chunks are committed", "readers still use their source"},
+        {BOTH, "compaction: readers are switched", "both logs may be trimmed"},
+        {BOTH, "compaction: chunks are adopted", "their step was interrupted before its switch"},
+        {BOTH, "compaction: an interrupted pass is continued", "its key map is built again"},
+        {NONE, "read: compaction overtakes a read", "it is repeated in the companion"},
         {BOTH, "compaction checker: a tombstone expires", "its key's earlier values must be gone"},
         {BOTH, "compaction checker: an aborted message is removed", "it supersedes nothing"},
         {BOTH, "compaction checker: a backup holds a chunk", "it stands for a part of its source"},

@@ -33,7 +33,8 @@ inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit
                                                 "lost-partition",    "kafka-groups",
                                                 "corrupt-offsets",   "running-clients",
                                                 "directory-parts",   "bad-blocks",
-                                                "batches",           "gaps"};
+                                                "batches",           "gaps",
+                                                "compaction"};
 
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};

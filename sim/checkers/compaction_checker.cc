@@ -31,17 +31,17 @@ class CompactionSound final : public KafkaChecker {
             const auto found = settings.find(name);
             return found == settings.end() ? std::string(by_default) : found->second;
         };
-        Rules& rules = rules_[topic_id];
+        std::vector<Rules>& periods = rules_[topic_id];
+        if (!periods.empty()) periods.back().until = std::min(periods.back().until, clock_.now());
         if (setting("cleanup.policy", "delete").find("compact") == std::string::npos ||
-            settings.contains("mirror.source")) {
-            rules.off_since = std::min(rules.off_since, clock_.now());
+            settings.contains("mirror.source"))
             return;
-        }
-        rules.off_since = NEVER;
-        rules.lag_ms =
-            std::min<std::int64_t>(rules.lag_ms, std::stoll(setting("min.compaction.lag.ms", "0")));
-        rules.tombstone_ms = std::min<std::int64_t>(
-            rules.tombstone_ms, std::stoll(setting("delete.retention.ms", "86400000")));
+        const Rules rules{std::stoll(setting("min.compaction.lag.ms", "0")),
+                          std::stoll(setting("delete.retention.ms", "86400000"))};
+        std::erase_if(periods, [&rules](const Rules& earlier) {
+            return earlier.lag_ms >= rules.lag_ms && earlier.tombstone_ms >= rules.tombstone_ms;
+        });
+        periods.push_back(rules);
     }
 
     void on_compacted(const CompactionSwitch& step) override {
@@ -72,11 +72,11 @@ class CompactionSound final : public KafkaChecker {
     }
 
   private:
-    // The shortest times with which the topic has been compacted.
+    // Of a period in which the topic was compacted.
     struct Rules {
         std::int64_t lag_ms = INT64_MAX;
         std::int64_t tombstone_ms = INT64_MAX;
-        MonoTime off_since = {};
+        MonoTime until = NEVER;
     };
     struct Kept {
         SeenRecord original;
@@ -175,9 +175,9 @@ class CompactionSound final : public KafkaChecker {
         const std::uint64_t sequence = original.sequence;
         MORTAR_SOMETIMES(message.is_aborted, "compaction checker: an aborted message is removed");
         if (message.is_aborted) return;
-        const Rules& rules = rules_[log.topic_id];
         const MonoTime sent_at = first_sent_[original.digest];
-        expect(sent_at < rules.off_since, "a topic is compacted only while its policy says so", log,
+        const Rules rules = shortest_since(log.topic_id, sent_at);
+        expect(rules.until >= sent_at, "a topic is compacted only while its policy says so", log,
                sequence, "was published after that, and is removed");
         expect(may_have_passed(rules.lag_ms, sent_at),
                "no message is removed before min.compaction.lag.ms", log, sequence, "is younger");
@@ -193,6 +193,17 @@ class CompactionSound final : public KafkaChecker {
         expect(may_have_passed(rules.tombstone_ms, std::min(message.alone_since, clock_.now())),
                "a tombstone stays for delete.retention.ms after its first compaction", log,
                sequence, "is removed earlier");
+    }
+
+    // A pass keeps the settings with which it began, which was after its messages were sent.
+    Rules shortest_since(TopicId topic_id, MonoTime since) {
+        Rules shortest{.until = {}};
+        for (const Rules& each : rules_[topic_id]) {
+            if (each.until < since) continue;
+            shortest = {std::min(shortest.lag_ms, each.lag_ms),
+                        std::min(shortest.tombstone_ms, each.tombstone_ms), each.until};
+        }
+        return shortest;
     }
 
     bool may_have_passed(std::int64_t duration_ms, MonoTime since) const {
@@ -213,7 +224,7 @@ class CompactionSound final : public KafkaChecker {
     const WorldView& world_;
     const SimWorld& clock_;
     LogHistory& history_;
-    std::map<TopicId, Rules> rules_;
+    std::map<TopicId, std::vector<Rules>> rules_;
     std::map<PartitionKey, Table> tables_;                    // by companion
     std::unordered_map<std::uint64_t, MonoTime> first_sent_;  // by digest
 };

@@ -75,6 +75,7 @@ RunOptions quiet_run(std::uint64_t simulated_s) {
                 {"window", 32},
                 {"handler_ms_max", 0},
                 {"hostile", 0},
+                {"compaction", 0},
                 {"churn", 0},
                 {"latest_groups", 0},
                 {"slow_handler_ms_max", 0},

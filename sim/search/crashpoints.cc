@@ -27,7 +27,8 @@ namespace {
 
 // Small enough to be crashed everywhere, rich enough to reach every sync: segments roll, checkpoints and snapshots are
 // written, the ledger moves to its next log, members come and go.
-RunOptions scenario(std::uint64_t format) {
+RunOptions scenario(const CrashpointOptions& asked) {
+    const std::uint64_t format = asked.format;
     RunOptions options;
     options.seed = 1;
     options.nemesis = "none";
@@ -39,6 +40,7 @@ RunOptions scenario(std::uint64_t format) {
         {"growth", 0},
         {"long_ids", 0},
         {"deadlines", 0},
+        {"compaction", 0},
         {"tokens", 0},
         {"backups", 0},
         {"kafka", 0},
@@ -85,13 +87,20 @@ RunOptions scenario(std::uint64_t format) {
         {"retention", 1},
         {"padded_writes", 1},
         {"write_back_per_mille", 300}};
+    if (!asked.has_compaction) return options;
+    options.pins["compaction"] = 1;
+    options.pins["compaction_map_bytes"] = 384;
+    options.pins["compaction_chunk_bytes"] = 400;
+    options.pins["format"] = FORMAT_STARTS_AT_4;
+    options.pins["duration_s"] = 5;
+    options.pins["pubs_per_s"] = 4;
     return options;
 }
 
 // Three brokers: the third goes away and misses records; then the leader dies, and one of the other two is elected; the third
 // comes back into a term whose base it does not have, and catches up. At the end a node stays down until the others serve.
-RunOptions cluster_scenario(std::uint64_t format) {
-    RunOptions options = scenario(format);
+RunOptions cluster_scenario(const CrashpointOptions& asked) {
+    RunOptions options = scenario(asked);
     options.pins["nodes"] = 3;
     options.pins["duration_s"] = 8;
     options.pins["churn"] = 1;
@@ -160,7 +169,7 @@ class Explorer {
 
     int run() {
         if (options_.nodes > 1) return run_cluster();
-        RunOptions options = scenario(options_.format);
+        RunOptions options = scenario(options_);
         options.record_syncs = true;
         const RunReport calm = run_seed(options, stacks_);
         if (calm.exit_code != EXIT_CLEAN) {
@@ -213,6 +222,7 @@ class Explorer {
         std::vector<const char*> parts;
         if (options_.nodes > 1) parts = {ELECTED_AGAIN, CAUGHT_UP};
         if (options_.format >= 3) parts.push_back("journal: a freed file is reused");
+        if (options_.has_compaction) parts.push_back("compaction checker: a tombstone expires");
         for (const char* part : parts) {
             if (calm.rare.contains(part)) continue;
             fmt::print(stderr, "sim: the scenario lacks '{}'\n", part);
@@ -230,7 +240,7 @@ class Explorer {
         }
         for (std::size_t broker = 0; broker < options_.nodes; ++broker) {
             if (options_.broker != 0 && options_.broker != broker + 1) continue;
-            RunOptions options = cluster_scenario(options_.format);
+            RunOptions options = cluster_scenario(options_);
             options.crash.broker = broker;
             const RunReport calm = run_seed(options, stacks_);
             if (calm.exit_code != EXIT_CLEAN) {
@@ -364,7 +374,7 @@ class Explorer {
         for (std::uint64_t at = 1; at <= operations_; at += options_.every) {
             if (!behind.contains(at)) others.insert(at);
         }
-        RunOptions without = scenario(options_.format);
+        RunOptions without = scenario(options_);
         without.drop_sync = site;
         Tally tally = explore(without, {}, true);
         if (!tally.has_failed()) tally.add(explore(without, behind, true));
@@ -382,7 +392,7 @@ class Explorer {
         const std::string same_path = site.substr(0, site.rfind(' ') + 1);
         const std::uint64_t operations_of_one = operations_;
         Tally tally;
-        RunOptions without = cluster_scenario(options_.format);
+        RunOptions without = cluster_scenario(options_);
         without.drop_sync = site;
         for (std::size_t broker = 0; broker < 3 && !tally.has_failed(); ++broker) {
             without.crash.broker = broker;

@@ -28,6 +28,7 @@ struct CrashpointOptions {
     std::uint64_t broker = 0;       // crash only this one, counted from 1; 0: each in turn
     std::uint64_t shard_index = 0;  // only this one of shard_count consecutive ranges of operations
     std::uint64_t shard_count = 1;
+    bool has_compaction = false;  // a compacted topic, in format 4 from the start
 };
 
 // 0 clean, 1 a promise was broken (prove: or a sync is not needed), 2 no such sync site, or syncs of three brokers asked for,

@@ -51,6 +51,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"long_ids", {0}},
         {"tokens", {0}},
         {"backups", {0}},
+        {"compaction", {0, 1}},
         {"retention_rounds", {0}},
         {"kafka", {0}},
         {"kafka_producers", {1, 2}},

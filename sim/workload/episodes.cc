@@ -20,6 +20,8 @@ Episodes::Episodes(RunState& state) {
         episodes_.push_back(make_rights_episode(state));
     if (params["retention_rounds"] != 0 && format_plan(params).has_format_2_throughout())
         episodes_.push_back(make_retention_episode(state));
+    if (params["compaction"] != 0 && Features(format_plan(params).first).compaction)
+        episodes_.push_back(make_compaction_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
     if (has_kafka(params))

@@ -18,6 +18,7 @@ std::unique_ptr<Episode> make_standby_episode(RunState& state);
 std::unique_ptr<Episode> make_growth_episode(RunState& state);
 std::unique_ptr<Episode> make_rights_episode(RunState& state);
 std::unique_ptr<Episode> make_retention_episode(RunState& state);
+std::unique_ptr<Episode> make_compaction_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);
 std::unique_ptr<Episode> make_idle_topics_episode(RunState& state);
 std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state);

@@ -28,6 +28,9 @@ class KafkaEpisode : public Episode {
   public:
     KafkaEpisode(RunState& state, const std::string& name, std::shared_ptr<KafkaProgress> progress);
 
+    // OK for NO_ERROR. Else QUORUM_LOST if Kafka's clients would try again, or DAMAGED.
+    static Result<void> check(const char* api, std::int16_t error);
+
   protected:
     // Repeats the step until it returns true. Fails if that takes too long after the faults.
     Result<void> repeat(Fiber& fiber, const char* goal, const std::function<Result<bool>()>& step);
@@ -37,8 +40,6 @@ class KafkaEpisode : public Episode {
     // Opens leader_ unless it is open, with the metadata of a random broker.
     Result<void> find_leader(Fiber& fiber);
     std::string any_broker();
-    // OK for NO_ERROR. Else QUORUM_LOST if Kafka's clients would try again, or DAMAGED.
-    static Result<void> check(const char* api, std::int16_t error);
 
     std::shared_ptr<KafkaProgress> progress_;
     std::vector<KafkaPartition> partitions_;  // of both topics

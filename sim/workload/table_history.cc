@@ -18,7 +18,8 @@ TableWrites TableHistory::live(std::uint64_t start) const {
     const auto last = last_of_each_key(writes_);
     TableWrites live;
     for (const auto& [sequence, write] : writes_) {
-        if (sequence >= start && write.value && (write.key.empty() || last.at(write.key) == sequence))
+        if (sequence >= start && write.value &&
+            (write.key.empty() || last.at(write.key) == sequence))
             live.emplace(sequence, write);
     }
     return live;
@@ -33,7 +34,8 @@ std::string TableHistory::find_fault(const TableWrites& scanned, std::uint64_t s
     }
     for (const auto& [sequence, write] : live(start)) {
         if (!scanned.contains(sequence))
-            return fmt::format("key '{}' lacks its last value, at sequence {}", write.key, sequence);
+            return fmt::format("key '{}' lacks its last value, at sequence {}", write.key,
+                               sequence);
     }
     if (may_miss_deletions) return "";
     const auto last = last_of_each_key(writes_);

@@ -379,6 +379,8 @@ void Parser::add_crashpoints() {
         "skip the sync calls of this site (see --list-syncs), which must fail the run");
     command->add_option("--jobs", args_.crash.jobs, "worker processes (default: all CPU cores)")
         ->range(1, 256);
+    command->add_flag("--compaction", args_.crash.has_compaction,
+                      "the scenario compacts a topic, in format 4 from the start");
     command->add_flag("--list-syncs", args_.crash.list_syncs,
                       "print the sync sites of the scenario");
     command->add_flag("--prove", args_.crash.prove,

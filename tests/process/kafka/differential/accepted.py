@@ -3,7 +3,7 @@ from batches import EPOCH_MS
 from connection import CLOSED, SILENT
 from differences import ABSENT, PRESENT, Difference
 
-OK, UNEXPLAINED, NO_TRANSACTIONS = "NONE", "UNKNOWN_SERVER_ERROR", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
+OK, UNEXPLAINED = "NONE", "UNKNOWN_SERVER_ERROR"
 
 
 def field(path, kafka, mortarmq, scenario, *steps):
@@ -19,14 +19,13 @@ def response(*arguments):
 
 
 ACCEPTED = {
-    "Transactions": [
-        *error(OK, NO_TRANSACTIONS, "producer_ids", "transaction coordinator", "transactional id"),
-        *error("INVALID_REQUEST", NO_TRANSACTIONS, "producer_ids", "empty transactional id"),
-        *error(OK, NO_TRANSACTIONS, "produce_requests", "transactional id"),
-        *error(NO_TRANSACTIONS, "INVALID_RECORD", "produce_invalid", "transactional without id")],
-    "Compaction": [
-        *error(OK, "INVALID_CONFIG", "topic_creation", "cleanup.policy=compact*"),
-        *error(OK, "INVALID_CONFIG", "config_changes", "*, compaction")],
+    "Transaction markers": [
+        *field("offset", 1, 0, "txn_invalid", "markers without records"),
+        *field("records/*/value", "\0" * 6, "\0" * 5 + "\1", "*", "*")],
+    "Fencing": [
+        *field("epoch", 3, 2, "txn_fencing_*", "successor"),
+        *error("INVALID_TXN_STATE", "PRODUCER_FENCED", "txn_timeout_modern", "commit")],
+    "Transactional offsets": field("*/0/offset", 4, 3, "txn_offsets_*", "overtaken, *"),
     "Sizes": [
         *error("MESSAGE_TOO_LARGE", OK, "produce_invalid", "* of 1100000 bytes"),
         *field("*/max.message.bytes/value", "1048588", "16515072", "*", "*"),
@@ -40,7 +39,6 @@ ACCEPTED = {
     "Retention": [
         *field("*/retention.ms/value", "604800000", "-1", "*", "*")],
     "Other settings": [
-        *field("''", OK, "INVALID_CONFIG", "setting_values", "cleanup.policy"),
         *field("'[12][38]'", "INVALID_CONFIG", OK, "setting_values", "segment.bytes"),
         *field("leader.*", "0:1,1:1,1:1,2:1", "0:1,1:1,2:1", "setting_values", "append"),
         *field("leader.*", "1:1,1:1,2:1", "1:1,2:1", "setting_values", "subtract", "lags"),

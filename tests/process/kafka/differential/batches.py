@@ -101,8 +101,10 @@ def read_sized(reader):
     return None if size == -1 else reader.take(size)
 
 
-def read_batches(data):
-    """Yields the header fields and the records of each batch. As in any client, an incomplete last batch is ignored."""
+def read_batches(data, is_compacted=False):
+    """Yields the header fields and the records of each batch. As in any client, an incomplete last batch is ignored.
+
+    A compacted batch may lack any records, and must have gzip or no compression."""
     reader = Reader(data)
     while reader.remaining() >= 12:
         base_offset, size = reader.unpack(">qi")
@@ -113,13 +115,16 @@ def read_batches(data):
         assert (magic, crc) == (2, crc32c(body.data[body.position:])), "a fetched batch is corrupt"
         attributes, last_delta, time, max_time, producer, epoch, sequence, count = body.unpack(HEADER)
         if attributes & 7:
-            body = Reader(UNPACKED[body.take(body.remaining())])
+            packed = body.take(body.remaining())
+            body = Reader(gzip.decompress(packed) if is_compacted else UNPACKED[packed])
         records = [read_record(Reader(read_sized(body)), base_offset, time) for _ in range(count)]
         assert body.remaining() == 0, "bytes follow the records of a fetched batch"
-        assert records[-1]["offset"] == base_offset + last_delta, "a fetched batch has a wrong last offset"
+        assert is_compacted or records[-1]["offset"] == base_offset + last_delta, "a fetched batch has a wrong last offset"
         for each in records:
             each["is_append_time"] = bool(attributes & LOG_APPEND_TIME)
             each["timestamp"] = max_time if each["is_append_time"] else each["timestamp"]
+            if attributes & TRANSACTIONAL:
+                each |= {"producer": producer, "epoch": epoch, "is_marker": bool(attributes & CONTROL)}
         yield {"compression": attributes & 7, "max_time": max_time, "producer": producer, "epoch": epoch, "sequence": sequence,
                "leader_epoch": leader_epoch}, records
 
@@ -128,3 +133,14 @@ def read_record(reader, base_offset, time):
     reader.take(1)
     return {"timestamp": time + read_varint(reader), "offset": base_offset + read_varint(reader), "key": read_sized(reader),
             "value": read_sized(reader), "headers": [(read_sized(reader), read_sized(reader)) for _ in range(read_varint(reader))]}
+
+
+def end_of(data):
+    """The offset after the last complete batch, or 0."""
+    reader, end = Reader(data), 0
+    while reader.remaining() >= 12:
+        base_offset, size = reader.unpack(">qi")
+        if size > reader.remaining():
+            break
+        end = base_offset + struct.unpack_from(">11xi", reader.take(size))[0] + 1
+    return end

@@ -11,6 +11,7 @@ import sys
 import traceback
 
 import admin_scenarios
+import compaction_scenarios
 import connection_scenarios
 import consumer_scenarios
 import fetch_scenarios
@@ -22,6 +23,7 @@ import security_scenarios
 import seeded_scenarios
 import servers
 import setting_scenarios
+import transaction_scenarios
 import version_scenarios
 from accepted import ACCEPTED, ACCEPTED_WITH_DEFAULTS
 from differences import compare
@@ -29,7 +31,7 @@ from schemas import APIS
 from session import Session
 
 SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, setting_scenarios, inspection_scenarios,
-            connection_scenarios, consumer_scenarios, version_scenarios, security_scenarios)
+            connection_scenarios, consumer_scenarios, version_scenarios, security_scenarios, transaction_scenarios, compaction_scenarios)
 SKIPPED = 77
 MANUAL = servers.ROOT / "docs/kafka-compatibility.md"
 

@@ -29,7 +29,8 @@ def with_records(response, topics, keep=None):
             if each["records"] is not None:
                 records = [record for _, records in read_batches(each["records"]) for record in records]
                 each["records"] = [record for record in records if record["offset"] >= offsets[topic["name"], each["index"]]][:keep]
-            each["aborted"] = each["aborted"] or []  # clients treat null as empty
+            # Clients treat null as empty, and have no use for a transaction that begins after the records.
+            each["aborted"] = [entry for entry in each["aborted"] or [] if any(entry["first"] <= record["offset"] for record in each["records"])]
     return response
 
 

@@ -28,6 +28,7 @@ WANTED_OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[i32]]"
 OFFSETS = "topics:[name:str@0-9 id:uuid@10 partitions:[index:i32 offset:i64 leader_epoch:i32@5 metadata:str error:i16]]"
 CONFIG_ERRORS = "throttle:i32 resources:[error:i16 message:str type:i8 name:str]"
 DESCRIBED_ASSIGNMENT = "{topics:[id:uuid name:str partitions:[i32]]}"
+TRANSACTION = "transactional_id:str producer:i64 epoch:i16"
 REPLICA_STATES = "[node:i32 directory:uuid@2 log_end:i64 fetched_at:i64@1 caught_up_at:i64@1]"
 
 APIS = {
@@ -217,6 +218,25 @@ APIS = {
         "topics:[name:str partitions:[i32]]",
         "throttle:i32 topics:[name:str partitions:[index:i32 error:i16 message:str "
         "producers:[producer:i64 epoch:i32 sequence:i32 timestamp:i64 coordinator_epoch:i32 transaction_start:i64]]]", 0),
+    "AddPartitionsToTxn": Api(24, between(0, 3), f"{TRANSACTION} topics:[name:str partitions:[i32]]", f"throttle:i32 {PARTITION_ERRORS}", 3),
+    "AddOffsetsToTxn": Api(25, between(0, 4), f"{TRANSACTION} group:str", "throttle:i32 error:i16", 3),
+    "EndTxn": Api(26, between(0, 5), f"{TRANSACTION} commit:bool", "throttle:i32 error:i16 producer:i64@5 epoch:i16@5", 3),
+    "WriteTxnMarkers": Api(
+        27, between(1, 2),
+        "markers:[producer:i64 epoch:i16 commit:bool topics:[name:str partitions:[i32]] coordinator_epoch:i32 transaction_version:i8@2]",
+        f"markers:[producer:i64 {PARTITION_ERRORS}]", 1),
+    "TxnOffsetCommit": Api(
+        28, between(0, 5),
+        "transactional_id:str group:str producer:i64 epoch:i16 generation:i32@3=-1 member:str@3 instance:str@3=null "
+        "topics:[name:str@0-5 id:uuid@6 partitions:[index:i32 offset:i64 leader_epoch:i32@2=-1 metadata:str]]",
+        "throttle:i32 topics:[name:str@0-5 id:uuid@6 partitions:[index:i32 error:i16]]", 3),
+    "DescribeTransactions": Api(
+        65, between(0, 0), "ids:[str]",
+        "throttle:i32 transactions:[error:i16 name:str state:str timeout:i32 timestamp:i64 producer:i64 epoch:i16 "
+        "topics:[name:str partitions:[i32]]]", 0),
+    "ListTransactions": Api(
+        66, between(0, 2), "states:[str] producers:[i64] duration:i64@1=-1 pattern:str@2=null",
+        "throttle:i32 error:i16 unknown_states:[str] transactions:[name:str producer:i64 state:str]", 0),
 }
 
 ERRORS = {
@@ -238,4 +258,6 @@ ERRORS = {
     82: "FENCED_INSTANCE_ID", 86: "GROUP_SUBSCRIBED_TO_TOPIC", 87: "INVALID_RECORD",
     100: "UNKNOWN_TOPIC_ID", 106: "FETCH_SESSION_TOPIC_ID_ERROR", 110: "FENCED_MEMBER_EPOCH", 111: "UNRELEASED_INSTANCE_ID",
     112: "UNSUPPORTED_ASSIGNOR", 113: "STALE_MEMBER_EPOCH", 128: "INVALID_REGULAR_EXPRESSION", 129: "REBOOTSTRAP_REQUIRED",
+    50: "INVALID_TRANSACTION_TIMEOUT", 51: "CONCURRENT_TRANSACTIONS", 52: "TRANSACTION_COORDINATOR_FENCED", 55: "OPERATION_NOT_ATTEMPTED",
+    88: "UNSTABLE_OFFSET_COMMIT", 90: "PRODUCER_FENCED", 105: "TRANSACTIONAL_ID_NOT_FOUND", 120: "TRANSACTION_ABORTABLE",
 }

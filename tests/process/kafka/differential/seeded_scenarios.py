@@ -6,6 +6,7 @@ from batches import CODECS, EPOCH_MS, batch, flipped
 from group_requests import Group, Member
 from log_requests import EARLIEST, LATEST, delete_records, fetch, list_offset, new_producer, one, produce
 from schemas import APIS
+from transaction_requests import ONE_SEGMENT, Transactional
 
 LOG_STEPS = 200
 REBALANCES = 8
@@ -139,6 +140,23 @@ def seeded_group(s, rng):
         probe(group, rng, f"{step}, stable", topic, members, former)
 
 
+def seeded_transactions(s, rng):
+    topic = s.topic(configs=ONE_SEGMENT)
+    producers, running = [Transactional(s, f"p{number}", topic, rng.random() < 0.5) for number in range(3)], set()
+    for number in range(20):
+        producer = rng.choice(producers)
+        if rng.random() < 0.15:
+            produce(s, f"{number} plain", topic, batch(1))
+        elif producer in running and rng.random() < 0.6:
+            producer.end(f"{number} end", commit=rng.random() < 0.5)
+            running.remove(producer)
+        else:
+            producer.write(f"{number} write", rng.randint(1, 3))
+            running.add(producer)
+        end = list_offset(s, f"{number} latest", topic, LATEST, isolation=rng.randrange(2))["offset"]
+        fetch(s, f"{number} fetch", topic, rng.randint(0, end), any_version(rng, "Fetch"), isolation=int(rng.random() < 0.8))
+
+
 def scenarios(seeds):
     return {f"{scenario.__name__}_{seed}": lambda s, scenario=scenario, seed=seed: scenario(s, random.Random(seed))
-            for seed in seeds for scenario in (seeded_log, seeded_group)}
+            for seed in seeds for scenario in (seeded_log, seeded_group, seeded_transactions)}

@@ -21,7 +21,7 @@ USER, PASSWORD = "alice", "differential-test-token-0123456789"
 DEFAULT_PARTITIONS = 2
 START_S = 180
 # These make the two agree on a new topic's partitions, and the scenarios fast.
-KAFKA_TUNING = {"num.partitions": DEFAULT_PARTITIONS, "group.initial.rebalance.delay.ms": 0, "log.cleaner.enable": "false"}
+KAFKA_TUNING = {"num.partitions": DEFAULT_PARTITIONS, "group.initial.rebalance.delay.ms": 0}
 MORTARMQ_TUNING = {"partition_default_count": DEFAULT_PARTITIONS, "kafka_initial_rebalance_delay_ms": 0}
 
 
@@ -46,6 +46,8 @@ def kafka_settings(data, port, sasl_port, controller_port):
             f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}="{PASSWORD}";',
         "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1,
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1, "transaction.state.log.num.partitions": 1,
+        "log.cleaner.backoff.ms": 100, "log.cleaner.dedupe.buffer.size": 2 << 20,
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms": 200,
         # The records have fixed timestamps in the past, so retention must not run.
         "log.initial.task.delay.ms": 86_400_000}
 

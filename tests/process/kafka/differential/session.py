@@ -5,7 +5,7 @@ import time
 from connection import CLOSED, PATIENCE_S, SILENT, Connection
 
 # The first of these that the elements of an array have is their key. The order of such an array means nothing in the protocol.
-KEYS = ("name", "index", "member", "node", "offset")
+KEYS = ("name", "index", "member", "node", "offset", "first")
 SHOWN_BYTES_MAX = 60
 
 
@@ -88,7 +88,7 @@ class Session:
             return "an id"
         if isinstance(value, bytes):
             return shortened(value.decode("latin-1"))
-        if field in ("member", "leader") and value in self.aliases:
+        if field in ("member", "leader", "producer") and value in self.aliases:
             return self.aliases[value]
         if field == "port" and value in (self.server.port, self.server.sasl_port):
             return "own port"

@@ -45,6 +45,8 @@ export interface PublishOptions {
    * Otherwise the publish fails with INVALID_HEADERS, and with UPGRADE_REQUIRED if the cluster cannot store headers.
    */
   headers?: Record<string, Data> | Iterable<readonly [string, Data]>;
+  /** Deletes the key from a compacted topic. The value must be empty. UPGRADE_REQUIRED before storage format 4. */
+  tombstone?: boolean;
 }
 
 export interface Receipt {
@@ -239,6 +241,8 @@ export class StoredMessage {
   /** When the message was first stored. Null from a 0.1.0 broker. */
   readonly timestamp: Date | null;
   readonly isReplayed: boolean;
+  /** It deletes its key, or is the dead letter of such a message. */
+  readonly isTombstone: boolean;
   /** Decodes a message of a dead-letter topic. Throws INVALID_ARGUMENT for any other. */
   deadLetter(): DeadLetter;
 }

@@ -247,6 +247,7 @@ const NAME_BYTES_MAX = 255;
 const CONNECT_FLAG_NAME = 1;
 const CONNECT_FLAG_LONG_IDS = 2;
 const PUB_FLAGS_OFFSET = 20;
+const MSG_FLAG_TOMBSTONE = 8;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
 const PROPERTIES_HEAD_BYTES = 12;
@@ -351,7 +352,8 @@ function readMessage(reader) {
   const flags = reader.skip(16).u16();
   return {
     address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
-    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
+    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, isTombstone: (flags & MSG_FLAG_TOMBSTONE) !== 0,
+    content: readContent(reader, (flags & 4) !== 0),
   };
 }
 
@@ -1413,8 +1415,15 @@ function decodeDeadLetter(envelope) {
 const HEADERS_BYTES_MAX = 65536;
 const HEADER_NAME_BYTES_MAX = 255;
 const FORBIDDEN_IN_NAME = /[\p{Cc}\p{Cs}]/u;
+const TOMBSTONE_MARK = encodeText("\0\0\ttombstone");
 
 const invalidHeaders = (text) => new MortarError("INVALID_HEADERS", text, "refused");
+
+// A broker without tombstones refuses the mark as a header without a name, and so never stores an empty value instead.
+const markTombstone = (encoded) => new Uint8Array([...TOMBSTONE_MARK, ...encoded]);
+
+const explainRefusedMark = (error) => (error.name === "INVALID_HEADERS" && error.message.includes("header 1 has an empty name")
+  ? new MortarError("UPGRADE_REQUIRED", "the broker runs a release without tombstones", "refused") : error);
 
 class MessageHeaders {
   #pairs = [];
@@ -1486,18 +1495,21 @@ function encodeHeaders(headers) {
 
 class StoredMessage {
   #content;
+  #isTombstone;
   #headers;
 
-  constructor({ partition, sequence, isReplayed, content }) {
+  constructor({ partition, sequence, isReplayed, isTombstone, content }) {
     this.key = decodeText(content.key);
     this.value = content.value;
     this.partition = partition;
     this.sequence = sequence;
     this.isReplayed = isReplayed;
+    this.#isTombstone = isTombstone;
     this.#content = content;
   }
 
   get keyBytes() { return this.#content.key; }
+  get isTombstone() { return this.#isTombstone; }
   get text() { return decodeText(this.value); }
   get headers() { return (this.#headers ??= new MessageHeaders(this.#content.headers)); }
   get timestamp() { return this.#content.timestampMs === null ? null : new Date(this.#content.timestampMs); }
@@ -2323,7 +2335,7 @@ class PartitionQueue {
     publication.isInFlight = true;
     this.#inFlightCount += 1;
     const onResult = (error, result) => {
-      this.#onResponse(connection, publication, error ?? readReceipt(result, this.#index));
+      this.#onResponse(connection, publication, error ? explainRefusedMark(error) : readReceipt(result, this.#index));
       onResponse(frame.length);
     };
     if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);
@@ -2534,8 +2546,10 @@ class Producer {
     this.#link = link;
   }
 
-  publish(topic, value, key, headers) {
-    const encoded = encodeHeaders(headers);
+  publish(topic, value, key, headers, tombstone) {
+    if (typeof tombstone !== "boolean") throw invalidArgument(`tombstone must be true or false, not ${typeof tombstone}`);
+    if (tombstone && toBytes("value", value, valueScratch).length > 0) throw invalidArgument("a tombstone has no value");
+    const encoded = tombstone ? markTombstone(encodeHeaders(headers)) : encodeHeaders(headers);
     return this.#accept(topic, value, key, encoded.length > 0 ? { headers: encoded, timestampMs: 0, isReplay: false } : null);
   }
 
@@ -2543,6 +2557,7 @@ class Producer {
     if (!(letter instanceof StoredMessage)) throw invalidArgument("replay takes a message of a dead-letter topic, as it was received");
     letter.deadLetter();
     const extras = { headers: encodeHeaders(letter.headers), timestampMs: letter.timestamp?.getTime() ?? 0, isReplay: true };
+    if (letter.isTombstone) extras.headers = markTombstone(extras.headers);
     const size = letter.value.length + extras.headers.length;
     if (size > VALUE_BYTES_MAX) {
       throw invalidArgument(`the dead letter has ${size} bytes with its envelope and headers; the limit is ${VALUE_BYTES_MAX}: `
@@ -2843,10 +2858,11 @@ class Queries {
         const sequence = result.u64();
         if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a message is out of order");
         expected.set(partition, sequence + 1);
-        const isReplayed = (result.skip(16).u16() & 2) !== 0;
+        const flags = result.skip(16).u16();
+        const [isReplayed, isTombstone] = [(flags & 2) !== 0, (flags & MSG_FLAG_TOMBSTONE) !== 0];
         // The application may keep or transfer a value's buffer, so messages must not share one.
         const { key, value, headers, timestampMs } = readContent(result, true);
-        return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
+        return { partition, sequence, isReplayed, isTombstone, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
       for (const { partition, sequence } of readGapEnds(result)) {
         if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a gap is out of order");
@@ -2970,7 +2986,7 @@ class Reader {
 // ---- client.js
 // The entry point: connecting, topic administration and closing.
 
-const PUBLISH_OPTIONS = ["key", "headers"];
+const PUBLISH_OPTIONS = ["key", "headers", "tombstone"];
 
 function nullIfUnknownTopic(error) {
   if (error.name === "UNKNOWN_TOPIC") return null;
@@ -3006,8 +3022,8 @@ class Client {
   publish(topic, value, options = {}) {
     try {
       warnOfUnknownOptions(this.#settings.warn, "publish", options, PUBLISH_OPTIONS);
-      const { key = "", headers } = options;
-      return this.#producer.publish(topic, value, key, headers);
+      const { key = "", headers, tombstone = false } = options;
+      return this.#producer.publish(topic, value, key, headers, tombstone);
     } catch (error) {
       return Promise.reject(error);
     }

@@ -202,6 +202,9 @@ HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
 _HEADERS_BYTES_MAX = 65536
 _HEADER_NAME_BYTES_MAX = 255
 FORBIDDEN_IN_NAME = re.compile("[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+# Precedes a tombstone's headers. A broker without tombstones refuses it, and so never stores an empty value instead.
+TOMBSTONE_MARK = b"\0\0\ttombstone"
+TOMBSTONE_MARK_REFUSAL = "header 1 has an empty name"
 
 
 class Headers(Mapping[str, bytes]):
@@ -341,6 +344,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+MSG_TOMBSTONE = 8
 
 
 class _Content:
@@ -400,6 +404,11 @@ class Message(_MessageFields, _Content):
         """The message was a dead letter and has been replayed."""
         return bool(self.flags & 2)
 
+    @property
+    def is_tombstone(self) -> bool:
+        """The message deletes its key, or is the dead letter of one that does."""
+        return bool(self.flags & MSG_TOMBSTONE)
+
     def _replace(self, **fields: Any) -> Message:
         message = super()._replace(**fields)
         vars(message).update(vars(self))
@@ -420,6 +429,12 @@ class StoredMessage(_StoredFields, _Content):
     """A message that was read without a group. There is nothing to acknowledge."""
 
     __slots__ = ()
+    is_tombstone = False  # not a field of the tuple, because programs unpack its seven
+
+
+class StoredTombstone(StoredMessage):
+    __slots__ = ()
+    is_tombstone = True
 
 
 # ---- _types.py
@@ -2277,7 +2292,8 @@ def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[ReadResult
             raise struct.error("a message is out of order")
         expected[partition] = sequence + 1
         key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
-        messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
+        kind = StoredTombstone if flags & MSG_TOMBSTONE else StoredMessage
+        messages.append(kind(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
     if offset < len(result):  # older brokers have no gaps
         for partition, gap_end in _Fields(result[offset:]).rows("HQ"):
             if gap_end < expected.get(partition, math.inf):
@@ -3211,6 +3227,8 @@ class Lane:
             self._failures = 0
             self._release(entry, Receipt(self._partition, int.from_bytes(response[:8], "big")))
         else:
+            if response.name == "INVALID_HEADERS" and TOMBSTONE_MARK_REFUSAL in response.text:
+                response = refusal("UPGRADE_REQUIRED", "the broker runs a release without tombstones")
             entry.cause = response
             entry.is_in_doubt |= response.outcome == "unknown"
             self._failed.append(entry)
@@ -3994,19 +4012,24 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise) -> Entry:
+    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, tombstone: bool, promise: Promise) -> Entry:
         key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
         if headers is not None and (encoded := encode_headers(headers)):
             if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
                 raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
             extras = Extras(encoded)
+        if tombstone:
+            if value:
+                raise ValueError("a tombstone has no value")
+            extras = Extras(TOMBSTONE_MARK + (extras.headers if extras else b""))
         return Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
 
     def _replay_entry(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> Entry:
         if not isinstance(letter, (Message, StoredMessage)):
             raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
         letter.dead_letter()
-        extras = Extras(encode_headers(letter.headers), check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
+        headers = (TOMBSTONE_MARK if letter.is_tombstone else b"") + encode_headers(letter.headers)
+        extras = Extras(headers, check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
         if (size := len(letter.value) + len(extras.headers)) > VALUE_BYTES_MAX:
             raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
                                                f"{VALUE_BYTES_MAX}: publish its original value as a new message")
@@ -4413,16 +4436,20 @@ class AsyncClient(BaseClient):
 
     _mailbox: Mailbox | None = None
 
-    async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
-        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
+    async def publish(self, topic: str, value: Data, key: Data | None = b"", *,
+                      headers: HeadersLike | None = None, tombstone: bool = False) -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order.
+
+        A tombstone has an empty value, and deletes its key from a compacted topic.
+        """
         promise = self._promise(is_publish=True)
-        return await self._publish(self._entry(topic, value, key, headers, promise), promise)
+        return await self._publish(self._entry(topic, value, key, headers, tombstone, promise), promise)
 
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
-                            headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
+                            headers: HeadersLike | None = None, tombstone: bool = False) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
         engine, promise = self._engine(), self._promise(is_publish=True)
-        entry = self._entry(topic, value, key, headers, promise)
+        entry = self._entry(topic, value, key, headers, tombstone, promise)
         if room := start_publish(engine, entry, self._promise):
             with withdrawn_if_interrupted(engine, entry):
                 await room.future
@@ -4684,15 +4711,20 @@ class Client(BaseClient):
     _subscription: GroupOptions | None = None
     _subscriber: MemberHandle | None = None
 
-    def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
-        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return self._publish(self._entry(topic, value, key, headers, waiter := Waiter()), waiter)
+    def publish(self, topic: str, value: Data, key: Data | None = b"", *,
+                headers: HeadersLike | None = None, tombstone: bool = False) -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order.
 
-    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
+        A tombstone has an empty value, and deletes its key from a compacted topic.
+        """
+        return self._publish(self._entry(topic, value, key, headers, tombstone, waiter := Waiter()), waiter)
+
+    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
+                      headers: HeadersLike | None = None, tombstone: bool = False) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        entry = self._entry(topic, value, key, headers, future)
+        entry = self._entry(topic, value, key, headers, tombstone, future)
         if room := start_publish(engine, entry, Waiter):
             with withdrawn_if_interrupted(engine, entry):
                 room.wait()

@@ -11,7 +11,7 @@ import { Reader } from "./reader.js";
 import { POSITION_OPTIONS, startPoint } from "./start_point.js";
 import { now, resolvesBy } from "./time.js";
 
-const PUBLISH_OPTIONS = ["key", "headers"];
+const PUBLISH_OPTIONS = ["key", "headers", "tombstone"];
 
 /** @param {MortarError} error */
 function nullIfUnknownTopic(error) {
@@ -57,8 +57,8 @@ export class Client {
   publish(topic, value, options = {}) {
     try {
       warnOfUnknownOptions(this.#settings.warn, "publish", options, PUBLISH_OPTIONS);
-      const { key = "", headers } = options;
-      return this.#producer.publish(topic, value, key, headers);
+      const { key = "", headers, tombstone = false } = options;
+      return this.#producer.publish(topic, value, key, headers, tombstone);
     } catch (error) {
       return Promise.reject(error);
     }

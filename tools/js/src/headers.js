@@ -5,9 +5,18 @@ import { MortarError, invalidArgument } from "./errors.js";
 const HEADERS_BYTES_MAX = 65536;
 const HEADER_NAME_BYTES_MAX = 255;
 const FORBIDDEN_IN_NAME = /[\p{Cc}\p{Cs}]/u;
+const TOMBSTONE_MARK = encodeText("\0\0\ttombstone");
 
 /** @param {string} text */
 export const invalidHeaders = (text) => new MortarError("INVALID_HEADERS", text, "refused");
+
+// A broker without tombstones refuses the mark as a header without a name, and so never stores an empty value instead.
+/** @type {(encoded: Uint8Array) => Uint8Array} */
+export const markTombstone = (encoded) => new Uint8Array([...TOMBSTONE_MARK, ...encoded]);
+
+/** @type {(error: MortarError) => MortarError} */
+export const explainRefusedMark = (error) => (error.name === "INVALID_HEADERS" && error.message.includes("header 1 has an empty name")
+  ? new MortarError("UPGRADE_REQUIRED", "the broker runs a release without tombstones", "refused") : error);
 
 export class MessageHeaders {
   /** @type {[string, Uint8Array][]} */

@@ -7,20 +7,23 @@ import { NackReason } from "./protocol.js";
 
 export class StoredMessage {
   #content;
+  #isTombstone;
   /** @type {MessageHeaders | undefined} */
   #headers;
 
-  /** @param {{ partition: number, sequence: number, isReplayed: boolean, content: import("./protocol.js").Content }} frame */
-  constructor({ partition, sequence, isReplayed, content }) {
+  /** @param {{ partition: number, sequence: number, isReplayed: boolean, isTombstone: boolean, content: import("./protocol.js").Content }} frame */
+  constructor({ partition, sequence, isReplayed, isTombstone, content }) {
     this.key = decodeText(content.key);
     this.value = content.value;
     this.partition = partition;
     this.sequence = sequence;
     this.isReplayed = isReplayed;
+    this.#isTombstone = isTombstone;
     this.#content = content;
   }
 
   get keyBytes() { return this.#content.key; }
+  get isTombstone() { return this.#isTombstone; }
   get text() { return decodeText(this.value); }
   get headers() { return (this.#headers ??= new MessageHeaders(this.#content.headers)); }
   get timestamp() { return this.#content.timestampMs === null ? null : new Date(this.#content.timestampMs); }

@@ -3,6 +3,7 @@
 //
 // A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
 import { shouldRetry } from "./connection.js";
+import { explainRefusedMark } from "./headers.js";
 import { addressPub, readReceipt, withoutProperties } from "./protocol.js";
 import { backoffMs, now } from "./time.js";
 
@@ -93,7 +94,7 @@ export class PartitionQueue {
     this.#inFlightCount += 1;
     /** @type {import("./connection.js").OnResponse} */
     const onResult = (error, result) => {
-      this.#onResponse(connection, publication, error ?? readReceipt(result, this.#index));
+      this.#onResponse(connection, publication, error ? explainRefusedMark(error) : readReceipt(result, this.#index));
       onResponse(frame.length);
     };
     if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);

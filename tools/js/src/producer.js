@@ -1,7 +1,7 @@
 // Publishing: every message's deadline and result, the bound on memory, and the order in which partitions send.
 import { toBytes } from "./bytes.js";
 import { MortarError, invalidArgument } from "./errors.js";
-import { encodeHeaders, invalidHeaders } from "./headers.js";
+import { encodeHeaders, invalidHeaders, markTombstone } from "./headers.js";
 import { StoredMessage } from "./message.js";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX, draftPub, encodeName } from "./protocol.js";
 import { Condition, callAt, now } from "./time.js";
@@ -64,9 +64,11 @@ export class Producer {
     this.#link = link;
   }
 
-  /** @type {(topic: string, value: unknown, key: unknown, headers: unknown) => Promise<import("../mortarmq.js").Receipt>} */
-  publish(topic, value, key, headers) {
-    const encoded = encodeHeaders(headers);
+  /** @type {(topic: string, value: unknown, key: unknown, headers: unknown, tombstone: unknown) => Promise<import("../mortarmq.js").Receipt>} */
+  publish(topic, value, key, headers, tombstone) {
+    if (typeof tombstone !== "boolean") throw invalidArgument(`tombstone must be true or false, not ${typeof tombstone}`);
+    if (tombstone && toBytes("value", value, valueScratch).length > 0) throw invalidArgument("a tombstone has no value");
+    const encoded = tombstone ? markTombstone(encodeHeaders(headers)) : encodeHeaders(headers);
     return this.#accept(topic, value, key, encoded.length > 0 ? { headers: encoded, timestampMs: 0, isReplay: false } : null);
   }
 
@@ -75,6 +77,7 @@ export class Producer {
     if (!(letter instanceof StoredMessage)) throw invalidArgument("replay takes a message of a dead-letter topic, as it was received");
     letter.deadLetter();
     const extras = { headers: encodeHeaders(letter.headers), timestampMs: letter.timestamp?.getTime() ?? 0, isReplay: true };
+    if (letter.isTombstone) extras.headers = markTombstone(extras.headers);
     const size = letter.value.length + extras.headers.length;
     if (size > VALUE_BYTES_MAX) {
       throw invalidArgument(`the dead letter has ${size} bytes with its envelope and headers; the limit is ${VALUE_BYTES_MAX}: `

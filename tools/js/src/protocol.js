@@ -24,6 +24,7 @@ const NAME_BYTES_MAX = 255;
 const CONNECT_FLAG_NAME = 1;
 const CONNECT_FLAG_LONG_IDS = 2;
 const PUB_FLAGS_OFFSET = 20;
+export const MSG_FLAG_TOMBSTONE = 8;
 const PUB_FLAG_REPLAY = 1;
 const PUB_FLAG_PROPERTIES = 2;
 const PROPERTIES_HEAD_BYTES = 12;
@@ -156,7 +157,8 @@ export function readMessage(reader) {
   const flags = reader.skip(16).u16();
   return {
     address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
-    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, content: readContent(reader, (flags & 4) !== 0),
+    isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, isTombstone: (flags & MSG_FLAG_TOMBSTONE) !== 0,
+    content: readContent(reader, (flags & 4) !== 0),
   };
 }
 

@@ -1,7 +1,7 @@
 // The calls that need wire version 2: listing, describing, retention, positions and reading. One instance serves one call.
 import { BoundTopic } from "./bound_topic.js";
 import { FrameWriter, decodeText, idBytes } from "./bytes.js";
-import { ANY_PARTITION, Declare, Op, declareFrame, declareRequest, encodeName, readContent, readTopic, skipToPolicy } from "./protocol.js";
+import { ANY_PARTITION, Declare, MSG_FLAG_TOMBSTONE, Op, declareFrame, declareRequest, encodeName, readContent, readTopic, skipToPolicy } from "./protocol.js";
 import { Origin } from "./start_point.js";
 
 const Subject = { TOPIC: 0, GROUP: 1 };
@@ -131,10 +131,11 @@ export class Queries {
         const sequence = result.u64();
         if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a message is out of order");
         expected.set(partition, sequence + 1);
-        const isReplayed = (result.skip(16).u16() & 2) !== 0;
+        const flags = result.skip(16).u16();
+        const [isReplayed, isTombstone] = [(flags & 2) !== 0, (flags & MSG_FLAG_TOMBSTONE) !== 0];
         // The application may keep or transfer a value's buffer, so messages must not share one.
         const { key, value, headers, timestampMs } = readContent(result, true);
-        return { partition, sequence, isReplayed, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
+        return { partition, sequence, isReplayed, isTombstone, content: { key: key.slice(), value: value.slice(), headers: headers.slice(), timestampMs } };
       });
       for (const { partition, sequence } of readGapEnds(result)) {
         if (sequence < (expected.get(partition) ?? Infinity)) throw new Error("a gap is out of order");

@@ -46,16 +46,20 @@ class AsyncClient(BaseClient):
 
     _mailbox: Mailbox | None = None
 
-    async def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
-        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
+    async def publish(self, topic: str, value: Data, key: Data | None = b"", *,
+                      headers: HeadersLike | None = None, tombstone: bool = False) -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order.
+
+        A tombstone has an empty value, and deletes its key from a compacted topic.
+        """
         promise = self._promise(is_publish=True)
-        return await self._publish(self._entry(topic, value, key, headers, promise), promise)
+        return await self._publish(self._entry(topic, value, key, headers, tombstone, promise), promise)
 
     async def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
-                            headers: HeadersLike | None = None) -> asyncio.Future[Receipt]:
+                            headers: HeadersLike | None = None, tombstone: bool = False) -> asyncio.Future[Receipt]:
         """Starts a publish and returns its future. Waits only while the buffer is full, and at most until the deadline."""
         engine, promise = self._engine(), self._promise(is_publish=True)
-        entry = self._entry(topic, value, key, headers, promise)
+        entry = self._entry(topic, value, key, headers, tombstone, promise)
         if room := start_publish(engine, entry, self._promise):
             with withdrawn_if_interrupted(engine, entry):
                 await room.future

@@ -43,7 +43,7 @@ from ._calls import (
 from ._engine import Engine
 from ._errors import refusal
 from ._handlers import enclosing_handlers
-from ._headers import Data, HeadersLike, encode_headers
+from ._headers import TOMBSTONE_MARK, Data, HeadersLike, encode_headers
 from ._loop import Promise, logger
 from ._member import CloseRequest, Member, Receiver
 from ._membership import GroupOptions
@@ -151,19 +151,24 @@ class BaseClient:
     def _deadline(self) -> float | None:
         return time.monotonic() + self._call_seconds if self._call_seconds else None
 
-    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, promise: Promise) -> Entry:
+    def _entry(self, topic: str, value: Data, key: Data | None, headers: HeadersLike | None, tombstone: bool, promise: Promise) -> Entry:
         key, value, extras = b"" if key is None else to_bytes("key", key, KEY_BYTES_MAX), to_bytes("value", value, VALUE_BYTES_MAX), None
         if headers is not None and (encoded := encode_headers(headers)):
             if (size := len(encoded) + len(value)) > VALUE_BYTES_MAX:
                 raise refusal("INVALID_HEADERS", f"the value and headers take {size} bytes, and the limit is {VALUE_BYTES_MAX}")
             extras = Extras(encoded)
+        if tombstone:
+            if value:
+                raise ValueError("a tombstone has no value")
+            extras = Extras(TOMBSTONE_MARK + (extras.headers if extras else b""))
         return Entry(check_name("topic", topic), key, value, extras, self._deadline(), promise)
 
     def _replay_entry(self, topic: str, letter: Message | StoredMessage, promise: Promise) -> Entry:
         if not isinstance(letter, (Message, StoredMessage)):
             raise TypeError(f"expected a message of a dead-letter topic, not {type(letter).__name__}")
         letter.dead_letter()
-        extras = Extras(encode_headers(letter.headers), check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
+        headers = (TOMBSTONE_MARK if letter.is_tombstone else b"") + encode_headers(letter.headers)
+        extras = Extras(headers, check_count("timestamp_ms", letter.timestamp_ms or 0, 0, U64_MAX), is_replay=True)
         if (size := len(letter.value) + len(extras.headers)) > VALUE_BYTES_MAX:
             raise refusal("MALFORMED_PAYLOAD", f"the dead letter has {size} bytes with its envelope and headers, and the limit is "
                                                f"{VALUE_BYTES_MAX}: publish its original value as a new message")

@@ -7,7 +7,7 @@ import struct
 from typing import Any, NamedTuple
 
 from ._admin import BoundTopic, Request, Steps
-from ._messages import StoredMessage
+from ._messages import MSG_TOMBSTONE, StoredMessage, StoredTombstone
 from ._start import StartPoint
 from ._types import (
     GroupDescription,
@@ -195,7 +195,8 @@ def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[ReadResult
             raise struct.error("a message is out of order")
         expected[partition] = sequence + 1
         key, value, headers, timestamp_ms, offset = decode_content(result, offset + _STORED_HEAD.size, has_properties=True)
-        messages.append(StoredMessage(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
+        kind = StoredTombstone if flags & MSG_TOMBSTONE else StoredMessage
+        messages.append(kind(partition, sequence, key, value, headers, timestamp_ms, bool(flags & 2)))
     if offset < len(result):  # older brokers have no gaps
         for partition, gap_end in _Fields(result[offset:]).rows("HQ"):
             if gap_end < expected.get(partition, math.inf):

@@ -78,15 +78,20 @@ class Client(BaseClient):
     _subscription: GroupOptions | None = None
     _subscriber: MemberHandle | None = None
 
-    def publish(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> Receipt:
-        """Returns once the message is committed. Messages with the same key go to the same partition, in order."""
-        return self._publish(self._entry(topic, value, key, headers, waiter := Waiter()), waiter)
+    def publish(self, topic: str, value: Data, key: Data | None = b"", *,
+                headers: HeadersLike | None = None, tombstone: bool = False) -> Receipt:
+        """Returns once the message is committed. Messages with the same key go to the same partition, in order.
 
-    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *, headers: HeadersLike | None = None) -> PublishFuture:
+        A tombstone has an empty value, and deletes its key from a compacted topic.
+        """
+        return self._publish(self._entry(topic, value, key, headers, tombstone, waiter := Waiter()), waiter)
+
+    def publish_async(self, topic: str, value: Data, key: Data | None = b"", *,
+                      headers: HeadersLike | None = None, tombstone: bool = False) -> PublishFuture:
         """Starts a publish and returns its future. Blocks only while the buffer is full, and at most until the deadline."""
         engine = self._engine()
         future = PublishFuture(engine.callbacks)
-        entry = self._entry(topic, value, key, headers, future)
+        entry = self._entry(topic, value, key, headers, tombstone, future)
         if room := start_publish(engine, entry, Waiter):
             with withdrawn_if_interrupted(engine, entry):
                 room.wait()

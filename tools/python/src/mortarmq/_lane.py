@@ -11,7 +11,8 @@ from collections import deque
 from typing import Callable
 
 from ._buffer import Buffer, Entry
-from ._errors import SEND_AGAIN, MortarError, Refused, closed_error, deadline_error, final_error
+from ._errors import SEND_AGAIN, MortarError, Refused, closed_error, deadline_error, final_error, refusal
+from ._headers import TOMBSTONE_MARK_REFUSAL
 from ._link import Link, Response
 from ._loop import Loop, retry_pause, system_random
 from ._types import Receipt
@@ -102,6 +103,8 @@ class Lane:
             self._failures = 0
             self._release(entry, Receipt(self._partition, int.from_bytes(response[:8], "big")))
         else:
+            if response.name == "INVALID_HEADERS" and TOMBSTONE_MARK_REFUSAL in response.text:
+                response = refusal("UPGRADE_REQUIRED", "the broker runs a release without tombstones")
             entry.cause = response
             entry.is_in_doubt |= response.outcome == "unknown"
             self._failed.append(entry)

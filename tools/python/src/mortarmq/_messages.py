@@ -9,6 +9,7 @@ from ._dead_letter import DeadLetter, decode_dead_letter
 from ._headers import NO_HEADERS, Headers
 
 UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+MSG_TOMBSTONE = 8
 
 
 class _Content:
@@ -68,6 +69,11 @@ class Message(_MessageFields, _Content):
         """The message was a dead letter and has been replayed."""
         return bool(self.flags & 2)
 
+    @property
+    def is_tombstone(self) -> bool:
+        """The message deletes its key, or is the dead letter of one that does."""
+        return bool(self.flags & MSG_TOMBSTONE)
+
     def _replace(self, **fields: Any) -> Message:
         message = super()._replace(**fields)
         vars(message).update(vars(self))
@@ -88,3 +94,9 @@ class StoredMessage(_StoredFields, _Content):
     """A message that was read without a group. There is nothing to acknowledge."""
 
     __slots__ = ()
+    is_tombstone = False  # not a field of the tuple, because programs unpack its seven
+
+
+class StoredTombstone(StoredMessage):
+    __slots__ = ()
+    is_tombstone = True

@@ -42,10 +42,10 @@ export function retentionDialog(cluster, topic, refresh) {
     const floor = SEGMENT_BYTES_MIN * topic.partitions.length;
     return {
       verb: "Change retention",
-      summary: [facts([["Now", policyText(before)], ["After the change", policyText(policy)]]),
+      summary: [facts([["Now", policyText(before, topic.compacts)], ["After the change", policyText(policy, topic.compacts)]]),
         paragraph("The policy applies to stored messages too. What it removes cannot be restored."),
         policy.maxBytes && policy.maxBytes < floor ? paragraph(`This size cannot be kept: the topic's partitions may need ${size(floor)}.`) : ""],
-      run: async () => notice("good", "Retention was changed", `The policy is now: ${policyText(await alter(cluster, topic, policy))}.`),
+      run: async () => notice("good", "Retention was changed", `The policy is now: ${policyText(await alter(cluster, topic, policy), topic.compacts)}.`),
     };
   }, refresh);
 }

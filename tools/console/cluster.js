@@ -2,14 +2,15 @@
 import { FrameWriter, decodeText, idBytes } from "../js/src/bytes.js";
 import { MortarError } from "../js/src/errors.js";
 import { Link } from "../js/src/link.js";
-import { Op, encodeName, readContent } from "../js/src/protocol.js";
+import { MSG_FLAG_TOMBSTONE, Op, encodeName, readContent } from "../js/src/protocol.js";
 import { Queries, READ_FLAG_GAPS, readGapEnds, readRetention, readRows } from "../js/src/queries.js";
 import { now } from "../js/src/time.js";
 import { readKafkaFields } from "./kafka_record.js";
+import { readProgress } from "./progress.js";
 
 export const QUERY_MS = 20000;
 const SOCKET_PATH = "/console/socket";
-const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped"];
+const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped", "transaction"];
 const MSG_FLAG_REPLAYED = 2;
 const MSG_FLAG_KAFKA = 256;
 const READ_FLAG_KAFKA = 4;
@@ -60,7 +61,18 @@ function readPeeked(result) {
   const [partition, sequence, flags] = [result.u16(), result.u64(), result.skip(16).u16()];
   const content = readContent(result, true);
   const kafka = flags & MSG_FLAG_KAFKA ? readKafkaFields(result, content.key) : null;
-  return { partition, sequence, isReplayed: (flags & MSG_FLAG_REPLAYED) !== 0, ...content, kafka, valueBytes: result.u32() };
+  const isTombstone = (flags & MSG_FLAG_TOMBSTONE) !== 0;
+  return { partition, sequence, isReplayed: (flags & MSG_FLAG_REPLAYED) !== 0, isTombstone, ...content, kafka, valueBytes: result.u32() };
+}
+
+/** @param {Fields} result */
+function readTopic(result) {
+  const [id, retention] = [result.topicId(), readRetention(result)];
+  const partitions = readRows(result, (partition) => ({ partition, first: result.u64(), last: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1 }));
+  const hold = readHold(result);
+  const settings = result.left ? readRows(result, () => `${readText(result)}=${readText(result)}`) : [];
+  const progress = partitions.map(({ partition }) => readProgress(result, partition));
+  return { id, retention, partitions, hold, settings, progress, compacts: progress.some(({ compaction }) => compaction) };
 }
 
 export class Cluster {
@@ -83,12 +95,7 @@ export class Cluster {
   /** @param {string} name */
   describeTopic(name) {
     const bytes = encodeName("topic", name);
-    return this.#ask(new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes), (result) => ({
-      name, id: result.topicId(), retention: readRetention(result),
-      partitions: readRows(result, (partition) => ({ partition, first: result.u64(), last: result.u64(), sizeBytes: result.u64(), isAvailable: result.u8() === 1 })),
-      hold: readHold(result),
-      settings: result.left ? readRows(result, () => `${readText(result)}=${readText(result)}`) : [],
-    }));
+    return this.#ask(new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes), (result) => ({ name, ...readTopic(result) }));
   }
 
   // A search by time reads the disk, so each partition has a request of its own.

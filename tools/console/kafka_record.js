@@ -31,5 +31,5 @@ export function readKafkaFields(result, nativeKey) {
   const longKey = result.bytes(result.u16()).slice();
   const headers = result.bytes(result.u32()).slice();
   const key = longKey.length ? longKey : nativeKey.length || flags & 2 ? nativeKey : null;
-  return { timestampMs, isTombstone: (flags & 1) !== 0, key, headers: headers.length ? decodeHeaders(headers) : null };
+  return { timestampMs, key, headers: headers.length ? decodeHeaders(headers) : null };
 }

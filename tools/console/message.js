@@ -59,7 +59,7 @@ async function download(source, message) {
 
 /** @type {(source: Source, message: Peeked) => Promise<HTMLElement>} */
 async function valuePanel(source, message) {
-  if (message.kafka?.isTombstone) return make("div", "value", make("h3", "", "Value"), make("p", "", nullMark(), " This record is a tombstone."));
+  if (message.isTombstone) return make("div", "value", make("h3", "", "Value"), make("p", "", nullMark(), " This record is a tombstone."));
   const { value, wholeBytes } = await readValue(source, message, SHOWN_BYTES_MAX);
   const isPartial = value.length < wholeBytes;
   const text = textOf(value, isPartial);

@@ -39,7 +39,7 @@ function replayControl(source, message) {
 
 /** @type {(source: Source, message: Listed) => HTMLElement} */
 function valueExcerpt(source, message) {
-  if (message.kafka?.isTombstone) return nullMark();
+  if (message.isTombstone) return nullMark();
   const { value, wholeBytes } = unwrap(source.topic.name, message);
   return message.context ? highlighted(message.context) : excerpt(value, EXCERPT_BYTES, wholeBytes);
 }

@@ -42,7 +42,7 @@ function keyField() {
 function valueField() {
   const text = Object.assign(textArea("value", 7), { ariaLabel: "Value" });
   const chooser = Object.assign(input("file", "file"), { ariaLabel: "File with the value", hidden: true });
-  const form = select("value_form", [...TYPED_FORMS, ["file", "File"], ["null", "Null (a Kafka tombstone)"]]);
+  const form = select("value_form", [...TYPED_FORMS, ["file", "File"], ["null", "Null (a tombstone)"]]);
   form.onchange = () => {
     text.hidden = form.selectedIndex >= TYPED_FORMS.length;
     chooser.hidden = form.value !== "file";

@@ -4,6 +4,7 @@ import { FrameWriter, encodeText, idBytes } from "../js/src/bytes.js";
 import { shouldRetry } from "../js/src/connection.js";
 import { decodeDeadLetter } from "../js/src/dead_letter.js";
 import { MortarError, connectionClosed } from "../js/src/errors.js";
+import { markTombstone } from "../js/src/headers.js";
 import { Link } from "../js/src/link.js";
 import {
   ANY_PARTITION, MemberState, NoticeResult, Op, ackFrame, addressPub, controlAckFrame, draftPub, encodeName, heartbeatFrame, pullFrame, readReceipt,
@@ -79,7 +80,8 @@ class Replay {
       throw new MortarError(error.name, error.message, "not_executed");
     });
     if (!letter) return null;
-    const { key, value, headers, timestampMs } = letter.content;
+    const { key, value, timestampMs } = letter.content;
+    const headers = letter.isTombstone ? markTombstone(letter.content.headers) : letter.content.headers;
     const { deaths } = decodeDeadLetter(value);
     const { topicId, partition, lastFailure } = deaths[deaths.length - 1];
     // A seek of the group gives it a new id, and so allows another replay.

@@ -4,6 +4,7 @@ import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
 import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
 import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
+import { progressSections } from "./progress.js";
 import { publishDialog } from "./publish_dialog.js";
 import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
 import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "../../core/admin/page/text.js";
@@ -73,12 +74,13 @@ export async function topicView(cluster, route, refresh) {
     heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh), isLetters ? "" : button("Publish…", () => publishDialog(cluster, topic, refresh)),
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),
     facts([
-      ["Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
-      ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention)], ["Settings", topic.settings.join(", ") || "defaults"],
+      [topic.compacts ? "Sequences" : "Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
+      ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention, topic.compacts)], ["Settings", topic.settings.join(", ") || "defaults"],
       ["Groups", groupLinks(groups.all.filter((group) => group.topic === name))],
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],
     ]),
     held ? notice("warn", "Messages are held back from retention", `${held.cause} ${held.advice}`) : "",
+    ...progressSections(topic.progress),
     groups.warning,
     browser({ cluster, topic, groupNames: new Map(groups.native.map((group) => [group.id, group.name])) }, route, refresh),
   ];

@@ -155,3 +155,11 @@ groups:
           severity: critical
         annotations:
           summary: "Partitions are offline. /healthz on {{ $labels.instance }} names them."
+
+      - alert: MortarmqCompactionFailing
+        expr: mortarmq_compaction_failing_partitions > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Topic {{ $labels.topic }} is not being compacted. mortarmq topics describe names the cause."

@@ -365,3 +365,18 @@ tests:
             exp_annotations:
               summary: "Partitions are offline. /healthz on n1 names them."
       - {eval_time: 13m, alertname: MortarmqPartitionsOffline, exp_alerts: []}
+
+  - name: compaction fails for twenty minutes
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_compaction_failing_partitions{job="mortarmq", instance="n1", topic="users"}'
+        values: '0 1x19 0x5'
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MortarmqCompactionFailing, exp_alerts: []}
+      - eval_time: 18m
+        alertname: MortarmqCompactionFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1, topic: users}
+            exp_annotations:
+              summary: "Topic users is not being compacted. mortarmq topics describe names the cause."
+      - {eval_time: 23m, alertname: MortarmqCompactionFailing, exp_alerts: []}

@@ -59,8 +59,8 @@ export const visible = (name) => name.replace(/(?! )[\p{Z}\p{Cf}\p{Default_Ignor
 export const isDeadLetterTopic = (topic) => topic.endsWith(".dlq");
 
 /** @param {{ maxAgeMs: number, maxBytes: number, whenSettled: boolean, dropsUnsettled: boolean }} policy */
-export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }) {
-  const parts = [maxAgeMs && age(maxAgeMs), maxBytes && size(maxBytes), whenSettled && "until settled", dropsUnsettled && "drops unsettled"];
+export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }, compacts = false) {
+  const parts = [compacts && "compacted", maxAgeMs && age(maxAgeMs), maxBytes && size(maxBytes), whenSettled && "until settled", dropsUnsettled && "drops unsettled"];
   return parts.filter(Boolean).join(", ") || "keeps all";
 }
 
@@ -79,6 +79,7 @@ export function holdText(reason, group, dropsUnsettled) {
     parked: [`held by ${who}`, `${capital(who)} has parked a message.`, "Seek or delete the group, or purge the unsettled messages too."],
     dead_letter: [`held by ${who}`, `${capital(who)} of the source topic is writing a dead letter.`],
     backup: ["held by a backup", "A running backup has yet to copy them."],
+    transaction: ["held by a transaction", "A Kafka transaction is open, or may be open in a quarantined partition."],
     reader: ["held by a reader", "A client without a group is reading them or just was, or a new leader is waiting 5 s for such clients."],
     skipped: ["keeps skipped messages", "Every group started after them or was moved past them, so none has settled them.", "Consume them in a new group, or purge the topic."],
   }[reason] ?? ["held", "This page does not know the broker's reason."];

@@ -1,0 +1,60 @@
+// The progress of a topic's compaction, and the transactions that hold its partitions back.
+import { decodeText } from "../js/src/bytes.js";
+import { make, notice, table } from "../../core/admin/page/dom.js";
+import { many, number, size, time, visible } from "../../core/admin/page/text.js";
+
+const HAS_COMPACTION = 1;
+const HAS_TRANSACTION = 2;
+const OPEN_ROW_COUNT_MAX = 8;
+
+/** @typedef {ReturnType<typeof readProgress>} Progress */
+
+/**
+ * One partition's entry in the tail of a topic's description.
+ * @param {import("../js/src/bytes.js").FieldReader} result
+ * @param {number} partition
+ */
+export function readProgress(result, partition) {
+  const parts = result.left ? result.u8() : 0;
+  const readText = () => decodeText(result.bytes(result.u16()));
+  const readId = () => `${BigInt(result.u32()) << 32n | BigInt(result.u32())}`;
+  const compaction = parts & HAS_COMPACTION
+    ? { partition, passes: result.u64(), through: result.u64(), position: result.u64(), end: result.u64(), backlogBytes: result.u64(), error: readText() } : null;
+  const transaction = parts & HAS_TRANSACTION
+    ? { partition, producerId: readId(), first: result.u64(), ageMs: result.u64(), timeoutMs: result.u64(), id: readText() } : null;
+  return { compaction, transaction };
+}
+
+/** @type {import("../../core/admin/page/dom.js").Column<NonNullable<Progress["compaction"]>>[]} */
+const COMPACTION_COLUMNS = [
+  ["Partition", "word", ({ partition }) => `${partition}`],
+  ["Compacted through", "number", ({ through }) => (through ? number(through) : "–")],
+  ["Backlog", "number", ({ backlogBytes }) => size(backlogBytes)],
+  ["Passes", "number", ({ passes }) => number(passes)],
+  ["Current pass", "number", ({ position, end }) => (position < end ? `at ${number(position)} of ${number(end)}` : "–")],
+];
+
+/** @type {import("../../core/admin/page/dom.js").Column<NonNullable<Progress["transaction"]>>[]} */
+const TRANSACTION_COLUMNS = [
+  ["Partition", "word", ({ partition }) => `${partition}`],
+  ["Transaction", "name", ({ id, producerId }) => (id ? visible(id) : make("span", "soft", `of producer ${producerId}`))],
+  ["Begins at", "number", ({ first }) => number(first)],
+  ["Open for", "number", ({ ageMs, timeoutMs }) => (timeoutMs ? time(Math.floor(ageMs / 1000)) : "–")],
+  ["Timeout", "number", ({ timeoutMs }) => (timeoutMs ? time(Math.ceil(timeoutMs / 1000)) : "–")],
+];
+
+/** @type {<Row>(title: string, columns: import("../../core/admin/page/dom.js").Column<Row>[], rows: Row[]) => HTMLElement | ""} */
+const section = (title, columns, rows) => (rows.length === 0 ? ""
+  : Object.assign(make("details", "progress", make("summary", "", title), table(columns, rows)), { open: rows.length <= OPEN_ROW_COUNT_MAX }));
+
+/** @param {Progress[]} partitions */
+export function progressSections(partitions) {
+  const compactions = partitions.flatMap(({ compaction }) => compaction ?? []);
+  const transactions = partitions.flatMap(({ transaction }) => transaction ?? []);
+  const failing = compactions.filter(({ error }) => error);
+  return [
+    failing.length ? notice("warn", `Compaction is delayed in ${many(failing.length, "partition")}`, `Partition ${failing[0].partition}: ${failing[0].error}`) : "",
+    section(`Consumers wait for an open transaction in ${many(transactions.length, "partition")}`, TRANSACTION_COLUMNS, transactions),
+    section(`Compaction: ${size(compactions.reduce((sum, { backlogBytes }) => sum + backlogBytes, 0))} of backlog`, COMPACTION_COLUMNS, compactions),
+  ];
+}

@@ -1,10 +1,13 @@
 """Producers that send as fast as their client lets them, and consumers. Each is a process of a real client."""
 
 import contextlib
+import os
 import re
 import subprocess
+import sys
 import threading
 import time
+from pathlib import Path
 
 import install_clients
 from audit import record_id, value_of
@@ -90,6 +93,19 @@ class Producer(Application):
         """When librdkafka lost a connection that was up, or gave up requests at its own deadline."""
         moments = re.findall(r"^%\d\|([\d.]+)\|(?:REQTMOUT\||FAIL\|.*in state UP)", self.log.read_text(), re.MULTILINE)
         return list(map(float, moments))
+
+
+class Transactor(Application):
+    def __init__(self, cluster, topic, audit):
+        super().__init__(f"{topic}.transactions.librdkafka", cluster, audit)
+        self.stopping = threading.Event()
+        library = install_clients.python_path("confluent-kafka", install_clients.CONFLUENT_KAFKA_VERSION)
+        with self.log.open("w") as log:
+            self.process = subprocess.Popen([sys.executable, "-B", Path(__file__).with_name("transactor.py"), cluster.bootstrap, topic],
+                                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
+                                            env=os.environ | {"PYTHONPATH": str(library)})
+        self.results = in_thread(self.take_results, lambda number: audit.commit(int(number)))
+        in_thread(lambda: self.stopping.wait() and self.process.stdin.close())
 
 
 class Consumer(Application):

@@ -3,6 +3,7 @@
 import unittest
 
 from audit import Audit, record_id, value_of
+from transaction_audit import TransactionAudit
 
 
 class AuditTest(unittest.TestCase):
@@ -51,6 +52,20 @@ class AuditTest(unittest.TestCase):
         self.read(0, 0, 0, 0)
         self.assertEqual(self.audit.check_duplicates(1, [150]), 1)
         self.assertEqual(self.found, ["record doubled"] * 2)
+
+    def test_transactions(self):
+        for compacts, records, violations, unread in (
+                (False, range(400), [], 0), (False, range(1, 400), [], 1), (True, range(69, 400), [], 0), (True, range(70, 400), [], 1),
+                (False, range(401), ["aborted record delivered"], 0), (False, [*range(400), 0], ["record doubled"], 0),
+                (False, [1, 0, *range(2, 400)], ["records reordered"], 0)):
+            self.found.clear()
+            audit = TransactionAudit(self.audit.report, compacts)
+            for transaction in range(4):
+                audit.commit(transaction)
+            for offset, record in enumerate(records):
+                audit.read("reader", 0, offset, value_of(record))
+            audit.check()
+            self.assertEqual((self.found, audit.unread_by("reader")), (violations, unread))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from applications import KAFKA_CLIENTS
 from faults import OUTAGE_S, Faults
 from monitor import MEMORY_BYTES_MAX, Monitor, leader_changes
 from slow_cluster import SlowCluster, sync_library
-from topics import MIB, Capped, Queue
+from topics import MIB, Capped, Queue, Table, Transactional
 
 FAULT_INTERVAL_S = 30
 # Longer than librdkafka keeps a record in its queue.
@@ -32,6 +32,7 @@ a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. 
 
   - a record is refused, lost, altered or not delivered, or an idempotent producer's is doubled or reordered;
   - another is doubled without a lost connection, a lost leader or the client's own deadline;
+  - a transaction is refused or torn, an aborted record is delivered, or a compacted topic loses a last value or does not shrink;
   - a node exits, or uses more disk or memory than the manual says;
   - a client gets no result for longer than --pause-max.
 
@@ -52,7 +53,8 @@ class Rehearsal:
             Queue("wide", 64, producers=["franz-go", "librdkafka-idempotent"], consumers=["native", "franz-go"]),
             Queue("jobs", 16, producers=["native"] * 2, consumers=["native"])]
         self.capped = [Capped("capped", 1, producers=["native", "franz-go"])]
-        self.topics = self.queues + self.capped
+        self.table = Table("table", 2, consumers=["native", "librdkafka"])
+        self.topics = [*self.queues, *self.capped, self.table, Transactional("orders", 4, consumers=["native", "librdkafka"])]
         self.monitor = Monitor(cluster, self.capped, options.mbit * 125_000, self.report)
 
     def say(self, text):
@@ -119,6 +121,7 @@ class Rehearsal:
         self.expect(lambda: not any(each.is_running() and each.audit.unread_by(each.name) for each in self.consumers()),
                     "all consumers catch up")
         self.expect(lambda: all(queue.is_freed() for queue in self.queues), "settled records are freed")
+        self.expect(self.table.is_compacted, "the table is compacted")
         self.expect(lambda: all(node.status().get("status") == "healthy" for node in self.cluster.nodes), "all nodes are healthy")
 
     def check(self):

@@ -2,9 +2,10 @@
 
 import json
 
-from applications import Consumer, Producer
-from audit import Audit
+from applications import Consumer, Producer, Transactor
+from audit import PADDING_BYTES, Audit
 from local_cluster import bytes_in
+from transaction_audit import KEY_COUNT, TransactionAudit
 
 KIB, MIB = 1 << 10, 1 << 20
 
@@ -83,3 +84,41 @@ class Capped(Topic):
         if unread := self.audit.unread_by(name):
             self.report("records not delivered", f"{name} lacks {unread:,}")
         super().check_records(leader_changes)
+
+
+class Transactional(Topic):
+    """Has one transactional producer, which aborts some transactions."""
+
+    compacts = False
+
+    def __init__(self, name, partition_count, consumers):
+        super().__init__(name, partition_count, [], consumers)
+
+    def start(self):
+        self.audit = TransactionAudit(self.report, self.compacts)
+        super().start()
+        self.producers.append(Transactor(self.cluster, self.name, self.audit))
+
+    def read_all(self):
+        return [line.split() for line in self.cluster.cli("consume", self.name, "--format", r"%p %s %v\n").encode().splitlines()]
+
+    def check_records(self, _leader_changes):
+        final = "the final read"
+        for partition, sequence, value in self.read_all():
+            self.audit.read(final, int(partition), int(sequence) - 1, value)
+        for name in (final, *(consumer.name for consumer in self.consumers)):
+            if unread := self.audit.unread_by(name):
+                self.report("records not delivered", f"{name} lacks {unread:,}")
+        if not self.audit.committed:
+            self.report("no transaction committed", self.producers[0].log.read_text()[-300:])
+        self.audit.check()
+
+
+class Table(Transactional):
+    compacts = True
+    policy = ("--compact", "--set", "segment.ms=2000")
+
+    def is_compacted(self):
+        """Half of it may be dirty. Its own log holds no more than that."""
+        bound = KEY_COUNT * (PADDING_BYTES + 100) + self.partition_count * 256 * KIB
+        return len(self.read_all()) <= 2 * KEY_COUNT and all(self.bytes_on(node) <= bound for node in self.cluster.nodes)

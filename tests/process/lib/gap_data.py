@@ -17,6 +17,8 @@ CLIENT, KAFKA_BATCH, NATIVE_BATCH, GAP = 0, 4, 5, 6
 MANIFEST, RECORDS, END = 1, 3, 5
 ARCHIVE_HEADER_BYTES = SECTION_HEAD_BYTES = 9
 BATCH_PREFIX_BYTES = 17
+# Only an import stores gaps. Clients cannot mark a topic as imported, so the backup gets that setting in place of another.
+PLACEHOLDER, IMPORTED = b"\0\x0bpreallocate", b"\0\x0fmirror.promoted"
 
 
 def value_of(sequence):
@@ -101,7 +103,7 @@ def with_logs(archive, logs):
     magic, fields, log_count = head.unpack_from(manifest)
     assert log_count == 0, "the cluster has records already"
     entries = b"".join(struct.pack(">HHQ", *key, last_of(layout)) for key, layout in logs.items())
-    checked = fields + struct.pack(">I", len(logs)) + entries + manifest[head.size:]
+    checked = fields + struct.pack(">I", len(logs)) + entries + manifest[head.size:].replace(PLACEHOLDER, IMPORTED)
     sections = [(MANIFEST, magic + struct.pack(">I", crc32c(checked)) + checked)]
     sections += [(RECORDS, b"".join(encode_record(*each) for each in placed(layout))) for layout in logs.values()]
     result, covered = archive[:ARCHIVE_HEADER_BYTES], b""
@@ -120,6 +122,7 @@ def restore_with_gaps(cluster, topics=None):
     logs = {}
     for name, layouts in topics.items():
         topic_id = int(cluster.cli("topics", "create", name, "--partitions", len(layouts)).split()[1])
+        cluster.cli("topics", "alter", name, "--set", "preallocate=false")
         logs |= {(topic_id, partition): layout for partition, layout in enumerate(layouts)}
     archive = cluster.root / "gaps.mmb"
     cluster.cli("backup", archive)

@@ -307,6 +307,18 @@ class Mosquitto(Scenario):
         parts = [record for record in records if record["sha256"] == hashlib.sha256(payload).hexdigest()]
         self.assertTrue(b"".join(bytes.fromhex(part["value_hex"]) for part in parts) == payload)
 
+    def test_a_message_without_a_key_does_not_block_a_compacted_topic(self) -> None:
+        self.start_mosquitto()
+        self.start_cluster()
+        self.mq("topics", "create", "state", "--compact", "--partitions", "1")
+        self.start_bridge([{"filter": "state/#", "topic": "state", "key": "{2}"}])
+        self.publish("state/", ["no key"])
+        self.publish("state/lamp", ["on"])
+        self.wait_for("both messages", lambda: self.metric("in_fallback_stored_total") == self.metric("in_stored_total") == 1)
+        self.assertEqual(self.mq("consume", "state"), ["on"])
+        [record] = map(json.loads, self.mq("consume", "mqtt-bridge.fallback"))
+        self.assertEqual((record["reason"], record["value"]), ("no_key", "no key"))
+
 
 class MosquittoLosses(Scenario):
     def publish_during_an_outage(self, count: int, *settings: str) -> None:

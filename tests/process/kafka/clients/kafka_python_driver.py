@@ -19,10 +19,11 @@ def produce(bootstrap, topic):
     producer.close()
 
 
-def consume(bootstrap, topic, group):
+def consume(bootstrap, topic, group, *settings):
     reader = threading.Thread(target=sys.stdin.read, daemon=True)
     reader.start()
-    consumer = KafkaConsumer(topic, bootstrap_servers=bootstrap.split(","), group_id=group, auto_offset_reset="earliest")
+    consumer = KafkaConsumer(topic, bootstrap_servers=bootstrap.split(","), group_id=group, auto_offset_reset="earliest",
+                             **dict(setting.replace(".", "_").split("=") for setting in settings))
     while reader.is_alive():
         for records in consumer.poll(timeout_ms=200).values():
             for record in records:

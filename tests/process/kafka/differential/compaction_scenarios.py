@@ -43,7 +43,7 @@ def compaction_survivors(s):
 
 
 def compaction_tombstones(s):
-    topic = s.topic(configs=EAGER | {"cleanup.policy": "compact,delete", "delete.retention.ms": "1"})
+    topic = s.topic(configs=EAGER | {"cleanup.policy": "compact,delete", "retention.ms": "-1", "delete.retention.ms": "1"})
     produce(s, "values", topic, batch(keyed((b"a", b"1"), (b"b", b"1"), (b"c", b"1"), (b"d", b""))))
     produce(s, "tombstone", topic, batch(keyed((b"b", None))))
     left = await_removal(s, topic, 4)

@@ -56,6 +56,9 @@ func consume(topic, group string) {
 	if slices.Contains(os.Args[5:], "group.protocol=consumer") {
 		options = append(options, kgo.ServerSideBalancer())
 	}
+	if slices.Contains(os.Args[5:], "isolation.level=read_committed") {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 	client := connect(options...)
 	defer client.Close()
 	running, stop := context.WithCancel(context.Background())

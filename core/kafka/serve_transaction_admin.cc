@@ -30,14 +30,14 @@ ListTransactionsResponse list_transactions(const Call& call,
     const std::set<std::string_view> states(request.states.begin(), request.states.end());
     const std::set<std::int64_t> producers(request.producer_ids.begin(),
                                            request.producer_ids.end());
-    const auto now_unix_ms = static_cast<std::int64_t>(call.node.env.clock.wall_unix_ms());
     ListTransactionsResponse response;
     for (const auto& [id, transaction] : coordinator->store().table().all()) {
         const std::string_view state = state_name_of(transaction);
         if (!states.empty() && !states.contains(state)) continue;
         if (!producers.empty() && !producers.contains(transaction.producer.id)) continue;
         if (request.duration_ms >= 0 &&
-            transaction.started_unix_ms >= now_unix_ms - request.duration_ms)
+            (transaction.is_idle() ||
+             coordinator->store().age_of(id).to_ms() <= request.duration_ms))
             continue;
         if (call.access.may(Right::SEE, ResourceKind::TRANSACTIONAL_ID, id) &&
             may_share_id(call, Right::SEE, id, transaction.token_id))

@@ -109,14 +109,6 @@ class Records(ConfluentCase):
         [replayed] = self.read("t", 1, offset=2)
         self.assertEqual((replayed.key(), replayed.value(), dict(replayed.headers())["trace"]), (b"k", b"bad", b"7"))
 
-    def test_transactional_producers_fail_at_once(self):
-        producer = kafka.Producer(self.config({"transactional_id": "payments"}))
-        error = self.error_of(producer.init_transactions, PATIENCE_S)
-        self.assertEqual((error.code(), error.fatal()), (kafka.KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, True))
-        self.run_program(*self.driver("java4"), "produce", self.cluster.bootstrap, "t", "transactional.id=payments", given="x\n",
-                         code=1, says="TransactionalIdAuthorizationException")
-        self.assertEqual(self.read_topic("t"), "")
-
 
 class Topics(ConfluentCase):
     def test_a_client_that_knows_only_a_follower_creates_a_topic_by_writing(self):

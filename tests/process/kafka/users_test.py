@@ -71,6 +71,18 @@ class Users(ConfluentCase):
         self.assertEqual(self.wait_until(consumer.lines, "the record"), ["record 0 0 v"])
         self.assertEqual(consumer.finish(), 0)
 
+    def test_a_transactional_id_needs_an_acl(self):
+        self.start_with_users()
+        results(self.operator.create_acls([binding("shop", "WRITE", "TRANSACTIONAL_ID", "own"), binding("shop", "DESCRIBE", "TRANSACTIONAL_ID", "seen")]))
+        own, *others = (kafka.Producer(self.config(self.login(*SHOP) | {"transactional_id": name})) for name in ("own", "seen", "hidden"))
+        for other in others:
+            self.assertEqual(self.error_of(other.init_transactions, PATIENCE_S).code(), ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        own.init_transactions(PATIENCE_S)
+        own.begin_transaction()
+        own.produce("orders", b"v")
+        own.commit_transaction(PATIENCE_S)
+        self.assertEqual(self.cluster.cli("consume", "orders"), "v\n")
+
     def test_kafkas_tools_set_up_java_clients(self):
         self.prepare_secured(3).start().create_topic("orders")
         for mechanism, user, password in (SHOP, BILLING):

@@ -10,15 +10,17 @@ from pathlib import Path
 from . import counters, install
 from .clusters import NODES, Cluster, Peer, http_get
 from .commands import call
+from .exactly_once import ExactlyOnce
 from .java_tools import JavaTools, Report
 from .kcat import Kcat
 from .meter import Figures, Meter
-from .shapes import SHAPES, Case
+from .shapes import SHAPES, STREAMS_ACTIONS, Case
 
 # The most that any of the brokers stores with a message.
 RECORD_OVERHEAD_BYTES = 100
 BACKLOG_PER_SECOND = 50_000
 FILL_SECONDS_MAX = 3600
+UPDATED_KEY_COUNT, RESTORED_KEY_COUNT_MAX = 10_000, 1_000_000
 # A load of another shape makes the JVM compile again.
 JVM_WARM_UP_FACTOR = 3
 
@@ -51,6 +53,11 @@ class Runner:
         for shape in dict.fromkeys(case.shape for case in cases if case.shape.codec):
             topic = Topic(self, peer, cluster, Case(shape, 16))
             self.prepare_events(topic)()
+            topic.release()
+        if any(case.shape.is_transactional for case in cases):
+            topic = Topic(self, peer, cluster, Case(SHAPES["transactions-16"], 4))
+            topic.create()
+            topic.exactly_once().transact(0, self.jvm_warm_up_seconds)
             topic.release()
 
     def prepare(self, topic: "Topic") -> Callable[[], Report]:
@@ -92,9 +99,25 @@ class Runner:
         topic.add(tools.produce(count, warm_up_count))
         return lambda: tools.consume(topic.count)
 
+    def prepare_exactly_once(self, topic: "Topic") -> Callable[[], Report]:
+        shape, client = topic.case.shape, topic.exactly_once()
+        topic.create()
+        if shape.action == "transact":
+            return lambda: client.transact(self.warm_up_seconds * JVM_WARM_UP_FACTOR, self.seconds) | {"count_max": topic.count_max}
+        is_restore = shape.action == "restore"
+        # The changelog and the output are as large as the input.
+        count = min(round(shape.client_per_second * self.seconds), topic.count_max // 3, RESTORED_KEY_COUNT_MAX if is_restore else topic.count_max)
+        client.streams("fill", count, count if is_restore else UPDATED_KEY_COUNT, shape.size)
+        topic.count += count
+        if not is_restore:
+            return lambda: client.process(topic.count)
+        client.process(topic.count)
+        return lambda: client.restore(count)
+
     def measure(self, peer: Peer, cluster: Cluster, case: Case) -> Figures:
         topic = Topic(self, peer, cluster, case)
-        run = (self.prepare_events if case.shape.codec else self.prepare_java if case.shape.uses_kafka_client else self.prepare)(topic)
+        run = (self.prepare_exactly_once if case.shape.is_transactional else self.prepare_events if case.shape.codec
+               else self.prepare_java if case.shape.uses_kafka_client else self.prepare)(topic)
         written_before = counters.written_bytes(self.folder)
         client_before = counters.ended_children_cpu_seconds()
         meter = Meter(cluster)
@@ -159,6 +182,9 @@ class Topic:
     def java_tools(self) -> JavaTools:
         return JavaTools(install.kafka_libraries("kafka-tools"), self.cluster, self.name, self.case)
 
+    def exactly_once(self) -> ExactlyOnce:
+        return ExactlyOnce(self.cluster, self.name, self.case.shape)
+
     def files(self) -> list[Path]:
         """On the first node, which is MortarMQ's leader."""
         return list(self.cluster.data(0).glob(f"{self.name}-*/*" if self.peer.protocol == "kafka" else "topics/*/*/*"))
@@ -182,6 +208,8 @@ class Topic:
         """Only Kafka's clusters outlive a run."""
         if self.peer.protocol != "kafka":
             return
+        if self.case.shape.action in STREAMS_ACTIONS:
+            self.exactly_once().streams("drop")
         self.generate("drop", 1, 1)
         self.cluster.wait_for_each("delete its files", lambda node: not any(self.cluster.data(node).glob(f"{self.name}-*")))
         # The other nodes and the controller finish their part in the background.

@@ -4,6 +4,7 @@ import dataclasses
 from .events import EVENT_BYTES
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
+STREAMS_ACTIONS = ("process", "restore")
 READERS = ("librdkafka", "java")
 
 
@@ -14,7 +15,7 @@ class Shape:
     connections: int
     outstanding: int
     partitions: tuple[int, ...]  # by default
-    action: str = "publish"  # of `mortarmq-bench versus`
+    action: str = "publish"  # of `mortarmq-bench versus`, or a method of ExactlyOnce
     size: int = 1024
     run_length: int = 1
     rate: int = 0
@@ -27,7 +28,11 @@ class Shape:
 
     @property
     def uses_kafka_client(self) -> bool:
-        return self.client_per_second > 0
+        return self.client_per_second > 0 or self.is_transactional
+
+    @property
+    def is_transactional(self) -> bool:
+        return self.action in ("transact", *STREAMS_ACTIONS)
 
     @property
     def is_read_back(self) -> bool:
@@ -70,6 +75,12 @@ SHAPES = {shape.name: shape for shape in (
     java("java-rate", "ProducerPerformance at 5,000 messages a second", 5000, rate=5000),
     java("java-read", "ConsumerPerformance reads a backlog", 40_000, "consume"),
     java("java-read-small", "ConsumerPerformance with messages of 100 bytes", 300_000, "consume", size=100),
+    *(Shape(f"transactions-{count}", f"transactions of 8 records from {count} of Java's producers; the rate and times are those of commits",
+            count, 8, (4,), "transact", is_default=False) for count in (1, 16)),
+    Shape("streams", "Kafka Streams with exactly_once_v2 updates a table of 10,000 keys with values of 100 bytes", 1, 1, (4,), "process", 100,
+          is_default=False, client_per_second=100_000),
+    Shape("streams-restore", "it restores a table of up to a million keys, each written once", 1, 1, (4,), "restore", 100,
+          is_default=False, client_per_second=100_000),
 )}
 
 

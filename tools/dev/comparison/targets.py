@@ -36,7 +36,10 @@ def targets_of(case: Case, runs: list[Run]) -> Iterator[Target]:
         yield Target("Stored bytes besides the value", stored - shape.size, 16)
     if shape.name == "first-seconds":
         yield Target("First p99 / later p99", ratio("first_p99_ms", OURS, "p99_ms"), 3)
-    if not shape.uses_kafka_client or shape.rate:
+    if shape.is_transactional:
+        yield Target("Rate / Kafka", ratio("per_second", KAFKA), 1 if shape.action == "transact" else 0.95, is_minimum=True)
+        yield Target("Commit p99 / Kafka", ratio("p99_ms", KAFKA), 1)
+    if not shape.uses_kafka_client or shape.rate or shape.is_transactional:
         return
     yield Target("Rate / Kafka", ratio("per_second", KAFKA), 1.5 if shape.name == f"events-{shape.codec}" else 1, is_minimum=True)
     yield Target("Stored bytes / Kafka", ratio("stored_bytes", KAFKA), 1.1)

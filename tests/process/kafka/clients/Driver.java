@@ -3,11 +3,14 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Properties;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -22,21 +25,48 @@ public final class Driver {
             if (pair.length == 2) settings.put(pair[0], pair[1]);
         }
         if (arguments[0].equals("produce")) produce(settings, arguments[2]);
+        else if (arguments[0].equals("transform")) transform(settings, arguments[2], arguments[3]);
         else consume(settings, arguments[2], arguments[3]);
     }
 
     private static void produce(Properties settings, String topic) throws IOException {
         try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-            if (settings.containsKey("transactional.id")) {
-                producer.initTransactions();
-                producer.beginTransaction();
-            }
             for (String line; (line = INPUT.readLine()) != null; ) {
                 String value = line;
                 producer.send(new ProducerRecord<>(topic, value, value), (place, error) -> {
                     if (error == null) System.out.println("ack " + place.partition() + " " + place.offset() + " " + value);
                     else System.err.println(value + ": " + error);
                 });
+            }
+        }
+    }
+
+    private static void transform(Properties settings, String topic, String output) {
+        settings.put("group.id", output);
+        settings.put("transactional.id", output);
+        settings.put("auto.offset.reset", "earliest");
+        settings.put("enable.auto.commit", "false");
+        settings.put("max.poll.records", "10");
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+             var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            producer.initTransactions();
+            consumer.subscribe(List.of(topic));
+            for (int number = 0; ; ) {
+                var records = consumer.poll(Duration.ofMillis(200));
+                for (boolean isDone = records.isEmpty(); !isDone; ) {
+                    var offsets = new HashMap<TopicPartition, OffsetAndMetadata>();
+                    producer.beginTransaction();
+                    for (var record : records) {
+                        producer.send(new ProducerRecord<>(output, record.value(), record.value()));
+                        offsets.put(new TopicPartition(topic, record.partition()), new OffsetAndMetadata(record.offset() + 1));
+                    }
+                    producer.sendOffsetsToTransaction(offsets, consumer.groupMetadata());
+                    producer.flush();
+                    isDone = ++number % 10 != 0;
+                    if (isDone) producer.commitTransaction();
+                    else producer.abortTransaction();
+                }
+                if (!records.isEmpty()) System.out.println("committed");
             }
         }
     }

@@ -1,5 +1,6 @@
 """The driver for confluent-kafka, which contains librdkafka. README.md describes its interface."""
 
+import itertools
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -46,5 +47,30 @@ def consume(bootstrap, topic, group, *settings):
     consumer.close()
 
 
+def transform(bootstrap, topic, output, *settings):
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": output})
+    producer.init_transactions()
+    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": output, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+                        | dict(setting.split("=") for setting in settings))
+    consumer.subscribe([topic])
+    messages = []
+    for number in itertools.count(1):
+        while not messages:
+            messages = consumer.consume(10, 0.2)
+        producer.begin_transaction()
+        for message in messages:
+            if message.error():
+                sys.exit(str(message.error()))
+            producer.produce(output, key=message.value(), value=message.value())
+        producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
+        producer.flush()
+        if number % 10 == 0:
+            producer.abort_transaction()
+        else:
+            producer.commit_transaction()
+            print("committed", flush=True)
+            messages = []
+
+
 if __name__ == "__main__":
-    {"produce": produce, "consume": consume}[sys.argv[1]](*sys.argv[2:])
+    {"produce": produce, "consume": consume, "transform": transform}[sys.argv[1]](*sys.argv[2:])

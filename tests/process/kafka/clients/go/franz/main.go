@@ -17,6 +17,8 @@ import (
 func main() {
 	if os.Args[1] == "produce" {
 		produce(os.Args[3])
+	} else if os.Args[1] == "transform" {
+		transform(os.Args[3], os.Args[4])
 	} else {
 		consume(os.Args[3], os.Args[4])
 	}

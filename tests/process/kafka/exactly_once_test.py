@@ -1,0 +1,58 @@
+#!/usr/bin/env python3
+"""Real clients copy a topic in transactions, while they and the leader are killed. usage: exactly_once_test.py BIN [TEST...]"""
+
+from kafka_case import KafkaCase, main
+
+STEP_COUNT = 600
+
+
+class ExactlyOnce(KafkaCase):
+    def copy(self, client, *settings):
+        cluster = self.start(3, kafka_initial_rebalance_delay_ms=0, kafka_consumer_session_timeout_ms=6000, kafka_consumer_heartbeat_interval_ms=500)
+        for topic in "in", "out":
+            cluster.create_topic(topic, 3)
+        command, values = [*self.driver(client), "transform", cluster.bootstrap, "in", "out", *settings], []
+
+        def make_progress(program):
+            added = [f"{number:05}" for number in range(len(values), len(values) + STEP_COUNT)]
+            values.extend(added)
+            count = len(program.lines())
+            cluster.cli("produce", "in", given="\n".join(added) + "\n")
+            self.wait_until(lambda: len(program.lines()) > count + 10, "further commits")
+
+        for life in "first", "second":
+            program = self.background(life, *command)
+            make_progress(program)
+            leader = cluster.leader()
+            leader.kill()
+            make_progress(program)
+            program.kill()
+            leader.start()
+            self.wait_until(lambda: all(node.status().get("status") == "healthy" for node in cluster.nodes), "healthy nodes")
+        make_progress(self.background("last", *command))
+        self.wait_until(lambda: set(self.read_topic("out").split()) == set(values), "all output")
+        self.assertEqual(sorted(self.read_topic("out").split()), values)
+        self.assertEqual(sorted(cluster.cli("consume", "out", "--from", "earliest").split()), values)
+        self.assertGreater(len(self.read_topic("out", "-X", "isolation.level=read_uncommitted").split()), len(values))
+
+    def test_java4(self):
+        self.copy("java4", "group.instance.id=one")
+
+    def test_java4_modern(self):
+        self.copy("java4", "group.protocol=consumer")
+
+    def test_java3(self):
+        self.copy("java3", "group.instance.id=one")
+
+    def test_confluent_kafka(self):
+        self.copy("confluent_kafka", "group.instance.id=one")
+
+    def test_confluent_kafka_modern(self):
+        self.copy("confluent_kafka", "group.protocol=consumer")
+
+    def test_franz_go(self):
+        self.copy("franz_go")
+
+
+if __name__ == "__main__":
+    main()

@@ -31,10 +31,14 @@ struct KafkaFetched {
     std::int64_t asked_offset = 0;
     std::int64_t high_watermark = 0;
     std::int64_t last_stable_offset = 0;
-    int version = 0;                               // of the request
-    std::int32_t bytes_max = 0;                    // the lower of its two limits
-    std::vector<kafka_wire::Record> records = {};  // with those before asked_offset
-    std::vector<kafka_wire::Batch> batches = {};   // without their records
+    int version = 0;             // of the request
+    std::int32_t bytes_max = 0;  // the lower of its two limits
+    std::vector<kafka_wire::Record> records =
+        {};  // with those before asked_offset; no control records
+    std::vector<kafka_wire::Batch> batches = {};  // without their records
+    std::int64_t start_offset = -1;
+    bool reads_committed = false;
+    std::set<std::int64_t> dropped = {};  // offsets that the client then takes for aborted
 };
 
 // One partition of an OffsetCommit request or an OffsetFetch response.
@@ -55,6 +59,25 @@ struct KafkaDeletion {
     auto operator<=>(const KafkaDeletion&) const = default;
 };
 
+// A transaction as its producer knows it. It grows, and lives for the rest of the run.
+struct KafkaTransaction {
+    // The offsets of an acknowledged batch.
+    struct Write {
+        PartitionKey log;
+        std::int64_t first = 0;
+        std::int64_t end = 0;
+    };
+    kafka_wire::ProducerEpoch producer;
+    std::vector<Write> writes;
+    bool is_commit_sent = false;
+};
+
+struct KafkaBackup {
+    std::map<PartitionKey, std::int64_t> end_offsets;
+    // The last offsets of the transactions whose decision to commit it holds.
+    std::set<std::pair<PartitionKey, std::int64_t>> decided;
+};
+
 class KafkaChecker : public Checker {
   public:
     using Checker::Checker;
@@ -68,6 +91,8 @@ class KafkaChecker : public Checker {
     virtual void on_out_of_range(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}
     virtual void on_offset_listed(KafkaTicks, PartitionKey, std::int64_t /*time*/,
                                   std::int64_t /*offset*/) {}
+    // The latest offset at read_committed, once a transactional batch has been sent.
+    virtual void on_stable_offset_listed(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}
 
     virtual void on_joined(const std::string& /*group*/, std::int32_t /*generation*/) {}
     virtual void on_sync_sent(const kafka_wire::SyncGroup&) {}
@@ -80,6 +105,26 @@ class KafkaChecker : public Checker {
     virtual void on_deletion_sent(std::uint64_t /*tick*/, const KafkaDeletion&) {}
     // Not called if the outcome is unknown.
     virtual void on_deletion_answered(KafkaTicks, const KafkaDeletion&, KafkaDeletion::Outcome) {}
+
+    // previous: none for a new producer.
+    virtual void on_epoch_given(KafkaTicks, const std::string& /*transactional_id*/,
+                                kafka_wire::ProducerEpoch /*previous*/,
+                                kafka_wire::ProducerEpoch /*given*/) {}
+    virtual void on_transaction_timeout(Duration) {}
+    virtual void on_transaction_write(KafkaTicks, const KafkaTransaction&,
+                                      const KafkaTransaction::Write&) {}
+    virtual void on_transaction_offsets(KafkaTicks, const kafka_wire::Membership&,
+                                        bool /*are_accepted*/) {}
+    // At its first EndTxn that succeeds.
+    virtual void on_transaction_ended(KafkaTicks, const KafkaTransaction&, bool /*commits*/) {}
+    virtual void on_backup(const KafkaBackup&) {}
 };
+
+inline void tell_kafka_checkers(const std::vector<std::unique_ptr<Checker>>& checkers,
+                                const std::function<void(KafkaChecker&)>& call) {
+    for (const auto& checker : checkers) {
+        if (KafkaChecker* kafka = checker->as_kafka_checker()) call(*kafka);
+    }
+}
 
 }  // namespace mortar::sim

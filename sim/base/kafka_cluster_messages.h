@@ -165,11 +165,12 @@ struct DescribeProducers {
         std::int64_t id = 0;
         std::int32_t producer_epoch = 0;
         std::int32_t last_sequence = 0;
+        std::int64_t transaction_start = -1;
         void code(Coder& io) {
             io(id, producer_epoch, last_sequence);
             io.unused<std::int64_t>(0);  // last timestamp
             io.unused<std::int32_t>(0);  // coordinator epoch
-            io.unused<std::int64_t>(0);  // start of its transaction
+            io(transaction_start);
         }
     };
     struct Partition {

@@ -12,6 +12,7 @@ inline constexpr std::int16_t UNACCEPTABLE_CREDENTIAL = 93;
 namespace acl {
 inline constexpr std::int8_t ANY = 1;
 inline constexpr std::int8_t TOPIC = 2, GROUP = 3, CLUSTER = 4, TRANSACTIONAL_ID = 5;
+inline constexpr std::int8_t DELEGATION_TOKEN = 6;
 inline constexpr std::int8_t MATCH = 2, LITERAL = 3, PREFIXED = 4;
 inline constexpr std::int8_t DENY = 2, ALLOW = 3;
 inline constexpr std::int8_t ALL = 2, READ = 3, WRITE = 4, CREATE = 5, DELETE = 6, ALTER = 7,

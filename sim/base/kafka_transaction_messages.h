@@ -110,42 +110,6 @@ struct WriteTxnMarkers {
     void code(Coder& io) { io(markers); }
 };
 
-struct DescribeProducers {
-    static constexpr Api API = {"DescribeProducers", 61, 0, 0, 0};
-    struct Producer {
-        std::int64_t id = -1;
-        std::int32_t last_sequence = -1;
-        std::int64_t transaction_start = -1;
-        void code(Coder& io) {
-            io(id);
-            io.unused<std::int32_t>(0);  // epoch
-            io(last_sequence);
-            io.unused<std::int64_t>(0);  // last timestamp
-            io.unused<std::int32_t>(0);  // coordinator epoch
-            io(transaction_start);
-        }
-    };
-    struct Described {
-        std::int32_t index = 0;
-        std::int16_t error = 0;
-        std::vector<Producer> producers = {};
-        void code(Coder& io) {
-            io(index, error);
-            io.unused<NullableString>(0);  // message
-            io(producers);
-        }
-    };
-    struct Response {
-        Topics<Described> topics = {};
-        void code(Coder& io) {
-            io.unused<std::int32_t>(0);  // throttle time
-            io(topics);
-        }
-    };
-    Topics<std::int32_t> topics = {};
-    void code(Coder& io) { io(topics); }
-};
-
 struct DescribeTransactions {
     static constexpr Api API = {"DescribeTransactions", 65, 0, 0, 0};
     struct Described {

@@ -30,7 +30,7 @@ class KafkaBatchesWhole final : public KafkaChecker {
             return;
         shown_ends_[log] = last;
         judge(is_whole_on_majority(log, last, DurableLogs::Read::ON) ||
-                  last <= world_.trimmed_through(log) ||
+                  last <= world_.freed_through(log) ||
                   is_whole_on_majority(log, last, DurableLogs::Read::FROM_START),
               "a record is shown only when a majority has synced its whole batch", [&] {
                   return seen_at_offset(log, static_cast<std::int64_t>(last.value) - 1,

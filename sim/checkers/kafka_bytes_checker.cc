@@ -1,4 +1,4 @@
-// 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these.
+// 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these until compaction.
 // The batch's checksum stands for the bytes. The built-in producers give a broker no reason to change a batch; checker 85 does.
 #include <unordered_set>
 
@@ -25,6 +25,8 @@ class KafkaBytesKept final : public KafkaChecker {
             judge(reads_zstd || batch.codec != kafka_wire::Codec::ZSTD,
                   "a Fetch below version 10 gets no Zstandard",
                   [&] { return seen_at_offset(fetched.log, batch.base_offset, "has that codec"); });
+            if (std::cmp_less(batch.base_offset, world_.compacted_through(fetched.log).value))
+                continue;
             fetched_[fetched.log].push_back({static_cast<std::uint64_t>(batch.base_offset) + 1,
                                              world_.trimmed_through(fetched.log).value,
                                              batch.checksum, fetched.bytes_max, reads_zstd});

@@ -12,6 +12,9 @@ class KafkaFetchesTrue final : public KafkaChecker {
     KafkaFetchesTrue(const WorldView& world, Violations& violations)
         : KafkaChecker(KAFKA_FETCHES_CHECKER, violations), world_(world) {}
 
+    void on_batch_sent(const kafka_wire::Batch& batch) override {
+        has_transactions_ = has_transactions_ || batch.is_transactional;
+    }
     void on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset) override {
         note_end(ticks, log, base_offset + static_cast<std::int64_t>(batch.count()));
@@ -21,7 +24,8 @@ class KafkaFetchesTrue final : public KafkaChecker {
         const PartitionKey log = fetched.log;
         std::int64_t next = fetched.asked_offset;
         if (!fetched.batches.empty()) {
-            const std::int64_t first = fetched.records.front().offset;
+            const std::int64_t first =
+                fetched.records.empty() ? next : fetched.records.front().offset;
             expect(fetched.batches.front().end_offset > next,
                    "a fetch begins with the batch that has its offset", log, next,
                    "comes after the first batch");
@@ -32,13 +36,17 @@ class KafkaFetchesTrue final : public KafkaChecker {
             next = std::min(next, first);
         }
         for (const kafka_wire::Record& record : fetched.records) {
-            expect(record.offset == next, "a fetch returns records in order, without gaps", log,
-                   next, "is not the next one");
-            logs_[log].timestamps[next++] = record.timestamp_unix_ms;
+            judge_jump(fetched, next, record.offset);
+            logs_[log].timestamps[record.offset] = record.timestamp_unix_ms;
+            next = record.offset + 1;
         }
-        expect(fetched.records.empty() || next <= fetched.high_watermark,
+        if (!fetched.batches.empty()) {
+            judge_jump(fetched, next, fetched.batches.back().end_offset);
+            next = fetched.batches.back().end_offset;
+        }
+        expect(fetched.batches.empty() || next <= fetched.high_watermark,
                "a fetch returns only records below its high watermark", log, next - 1, "is not");
-        expect(fetched.last_stable_offset == fetched.high_watermark,
+        expect(has_transactions_ || fetched.last_stable_offset == fetched.high_watermark,
                "without transactions, the last stable offset is the high watermark", log,
                fetched.last_stable_offset, "is not");
         note_end(ticks, log, fetched.high_watermark);
@@ -66,7 +74,8 @@ class KafkaFetchesTrue final : public KafkaChecker {
             note_end(ticks, log, offset);
         } else if (time >= 0 && !is_deleted(log)) {
             const std::int64_t end = offset < 0 ? end_before(ticks, log) : offset;
-            logs_[log].searches.push_back({time, start_of(log), end, offset >= 0});
+            logs_[log].searches.push_back(
+                {time, start_of(log), end, offset >= 0, world_.compacted_through(log)});
         }
     }
 
@@ -77,7 +86,8 @@ class KafkaFetchesTrue final : public KafkaChecker {
             for (const Search& search : log.searches) {
                 for (auto at = log.timestamps.lower_bound(search.start);
                      at != log.timestamps.end() && at->first < search.end; ++at)
-                    expect(at->second < search.time, PROMISE, key, at->first, "was passed over");
+                    expect(at->second < search.time || was_compacted(key, search, at->first),
+                           PROMISE, key, at->first, "was passed over");
                 const auto found = log.timestamps.find(search.end);
                 if (search.has_found && found != log.timestamps.end())
                     expect(found->second >= search.time, PROMISE, key, search.end, "is earlier");
@@ -94,6 +104,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
         std::int64_t start = 0;
         std::int64_t end = 0;
         bool has_found = false;  // the record at `end`
+        Sequence compacted_through;
     };
     struct KafkaLog {
         std::map<std::uint64_t, std::int64_t> ends = {{0, 0}};    // by the tick that told of it
@@ -101,6 +112,23 @@ class KafkaFetchesTrue final : public KafkaChecker {
         std::map<std::int64_t, std::int64_t> timestamps;          // by offset
         std::vector<Search> searches;
     };
+
+    void judge_jump(const KafkaFetched& fetched, std::int64_t from, std::int64_t to) {
+        const ReadIsolation isolation =
+            fetched.reads_committed ? ReadIsolation::COMMITTED : ReadIsolation::UNCOMMITTED;
+        expect(from == to || (from < to && may_pass(fetched.log, from, to, isolation)),
+               "a fetch returns records in order, without gaps", fetched.log, from,
+               "is not the next one");
+    }
+    bool was_compacted(PartitionKey log, const Search& search, std::int64_t offset) const {
+        return std::cmp_less(offset, search.compacted_through.value) &&
+               (is_deleted(log) || may_pass(log, offset, offset + 1, ReadIsolation::UNCOMMITTED));
+    }
+    bool may_pass(PartitionKey log, std::int64_t from, std::int64_t to,
+                  ReadIsolation isolation) const {
+        return !world_.first_message(log, Sequence(static_cast<std::uint64_t>(from) + 1),
+                                     Sequence(static_cast<std::uint64_t>(to)), isolation);
+    }
 
     void note_end(KafkaTicks ticks, PartitionKey log, std::int64_t end) {
         std::map<std::uint64_t, std::int64_t>& ends = logs_[log].ends;
@@ -137,6 +165,7 @@ class KafkaFetchesTrue final : public KafkaChecker {
     const WorldView& world_;
     std::map<PartitionKey, KafkaLog> logs_;
     std::set<TopicId> deleted_;
+    bool has_transactions_ = false;  // checker 91 then covers the stable offset
 };
 
 }  // namespace

@@ -61,16 +61,12 @@ class KafkaGenerationsFence final : public KafkaChecker {
         if (generation < 0) return;
         std::optional<std::uint64_t>& deleted_at = deletions_[offset.group].done_at;
         if (error == kafka_wire::NO_ERROR && deleted_at < ticks.asked) deleted_at.reset();
-        const std::map<std::int32_t, Generation>& generations = groups_[offset.group];
-        const auto newer =
-            std::find_if(generations.upper_bound(generation), generations.end(),
-                         [&](const auto& each) { return each.second.synced_at < ticks.asked; });
-        MORTAR_SOMETIMES(newer != generations.end(), "kafka checker: a stale generation commits");
-        if (newer == generations.end()) return;
-        judge(error != kafka_wire::NO_ERROR, "the commit of a stale generation is refused", [&] {
-            return Seen{fmt::format("{}: generation {} commits after {} began", offset.group,
-                                    generation, newer->first)};
-        });
+        judge_commit(ticks, offset.group, generation, error == kafka_wire::NO_ERROR);
+    }
+    void on_transaction_offsets(KafkaTicks ticks, const kafka_wire::Membership& member,
+                                bool are_accepted) override {
+        if (member.generation >= 0)
+            judge_commit(ticks, member.group, member.generation, are_accepted);
     }
 
     void on_deletion_sent(std::uint64_t, const KafkaDeletion& deletion) override {
@@ -95,6 +91,20 @@ class KafkaGenerationsFence final : public KafkaChecker {
         // What group leaders have sent, as far as it agrees with what members have received.
         std::vector<std::vector<kafka_wire::NamedBytes>> proposals;
     };
+
+    void judge_commit(KafkaTicks ticks, const std::string& group, std::int32_t generation,
+                      bool is_accepted) {
+        const std::map<std::int32_t, Generation>& generations = groups_[group];
+        const auto newer =
+            std::find_if(generations.upper_bound(generation), generations.end(),
+                         [&](const auto& each) { return each.second.synced_at < ticks.asked; });
+        MORTAR_SOMETIMES(newer != generations.end(), "kafka checker: a stale generation commits");
+        if (newer == generations.end()) return;
+        judge(!is_accepted, "the commit of a stale generation is refused", [&] {
+            return Seen{fmt::format("{}: generation {} commits after {} began", group, generation,
+                                    newer->first)};
+        });
+    }
 
     std::map<std::string, std::map<std::int32_t, Generation>> groups_;
     std::set<std::string> with_offsets_;

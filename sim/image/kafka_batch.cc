@@ -150,7 +150,7 @@ std::optional<std::uint64_t> Record::headers_digest() const {
 }
 
 Marker Batch::marker() const {
-    if (!is_control || !is_transactional || producer_id < 0 || count() != 1) return Marker::NONE;
+    if (!is_control || !is_transactional || producer_id <= 0 || count() != 1) return Marker::NONE;
     ByteReader key(bytes_or_empty(records.front().key));
     const std::uint32_t version_and_type = key.u32();
     if (!key.finished() || version_and_type > 1) return Marker::NONE;

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "sim/base/kafka_isolation.h"
+
 namespace mortar::sim {
 namespace {
 
@@ -84,6 +86,21 @@ KafkaOffset offset_of(const kafka_wire::OffsetCommit& request, const std::string
             partition.metadata.value_or("")};
 }
 
+// Moves them out of their batches. False for an empty batch, at which some clients stall.
+bool take_records(KafkaFetched& fetched, const std::vector<kafka_wire::Fetch::Aborted>& aborted) {
+    kafka_wire::BatchFilter filter(aborted);
+    for (kafka_wire::Batch& batch : fetched.batches) {
+        if (batch.records.empty() || batch.records.back().offset >= batch.end_offset) return false;
+        const bool is_shown = filter.shows(batch);
+        for (kafka_wire::Record& record : std::exchange(batch.records, {})) {
+            if (batch.is_control) continue;
+            if (!is_shown) fetched.dropped.insert(record.offset);
+            fetched.records.push_back(std::move(record));
+        }
+    }
+    return true;
+}
+
 }  // namespace
 
 void KafkaTap::on_client_bytes(ConnId conn, ByteSpan bytes) {
@@ -126,6 +143,9 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     watch<kafka_wire::IncrementalAlterConfigs>(pending, version, body);
     watch<kafka_wire::DeleteRecords>(pending, version, body);
     watch<kafka_wire::DeleteTopics>(pending, version, body);
+    watch<kafka_wire::InitProducerId>(pending, version, body);
+    watch<kafka_wire::TxnOffsetCommit>(pending, version, body);
+    watch<kafka_wire::EndTxn>(pending, version, body);
     look_at_deleted_topics();
 }
 
@@ -307,6 +327,7 @@ void KafkaTap::allow_deletion(const std::string& topic) {
 std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
                                                    const kafka_wire::Produce& request) {
     pending.may_stay_unanswered = request.acks == 0;
+    if (request.transactional_id) has_transactions_ = true;
     std::vector<SentBatch> sent;
     for (const auto& topic : request.topics) {
         for (const kafka_wire::Produce::Partition& partition : topic.partitions) {
@@ -333,7 +354,8 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
                 offsets.erase({topic.name, partition.index});
         }
     }
-    return {offsets, pending.version, request.bytes_max};
+    return {offsets, pending.version, request.bytes_max,
+            request.isolation_level == kafka_wire::READ_COMMITTED};
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -378,6 +400,7 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
 void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
                            std::int64_t base_offset) {
     tell_kafka([&](KafkaChecker& checker) { checker.on_batch_ok(ticks, log, batch, base_offset); });
+    transactions_.on_batch_ok(ticks, log, batch, base_offset);
     for (std::size_t i = 0; i < batch.records.size(); ++i) {
         const PubRequest record{.asked = log,
                                 .producer_id = batch.stored_id(),
@@ -414,14 +437,10 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
                                  sent.version,
                                  std::min(sent.bytes_max, asked->second.bytes_max),
                                  {},
-                                 std::move(*batches)};
-            for (kafka_wire::Batch& batch : fetched.batches) {
-                // No client of a run can make a gap.
-                if (batch.records.empty() || batch.records.back().offset + 1 != batch.end_offset)
-                    return false;
-                std::ranges::move(std::exchange(batch.records, {}),
-                                  std::back_inserter(fetched.records));
-            }
+                                 std::move(*batches),
+                                 result.start_offset,
+                                 sent.reads_committed};
+            if (!take_records(fetched, result.aborted)) return false;
             const Sequence last(static_cast<std::uint64_t>(result.high_watermark));
             tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
             tell_kafka([&](KafkaChecker& checker) { checker.on_fetched(ticks, fetched); });
@@ -442,8 +461,14 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& requ
                 const Sequence last(static_cast<std::uint64_t>(listed.offset));
                 tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
             }
+            const bool stops_at_stable =
+                has_transactions_ && request.isolation_level == kafka_wire::READ_COMMITTED;
             tell_kafka([&](KafkaChecker& checker) {
-                checker.on_offset_listed(ticks, *log, asked->time, listed.offset);
+                if (stops_at_stable && asked->time == kafka_wire::LATEST_TIME) {
+                    checker.on_stable_offset_listed(ticks, *log, listed.offset);
+                } else if (!stops_at_stable || listed.offset >= 0) {
+                    checker.on_offset_listed(ticks, *log, asked->time, listed.offset);
+                }
             });
         }
     }
@@ -503,6 +528,38 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& requ
     return true;
 }
 
+kafka_wire::TxnOffsetCommit KafkaTap::on_sent(Pending& pending,
+                                              const kafka_wire::TxnOffsetCommit& request) {
+    transactions_.on_offsets_sent(pending.tick, request);
+    return request;
+}
+
+kafka_wire::EndTxn KafkaTap::on_sent(Pending& pending, const kafka_wire::EndTxn& request) {
+    transactions_.on_end_sent(pending.tick, request);
+    return request;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
+                           const kafka_wire::InitProducerId::Response& response) {
+    if (response.error == kafka_wire::NO_ERROR)
+        transactions_.on_initialized(ticks, request,
+                                     {response.producer_id, response.producer_epoch});
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommit& request,
+                           const kafka_wire::TxnOffsetCommit::Response& response) {
+    transactions_.on_offsets_answered(ticks, request, response);
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::EndTxn& request,
+                           const kafka_wire::EndTxn::Response& response) {
+    if (response.error == kafka_wire::NO_ERROR)
+        transactions_.on_ended(ticks, request, response.next);
+    return true;
+}
+
 std::optional<PartitionKey> KafkaTap::log_of(const std::string& topic,
                                              std::int32_t partition) const {
     const std::optional<TopicId> topic_id = find_topic_(topic);
@@ -521,9 +578,7 @@ void KafkaTap::tell(const std::function<void(Checker&)>& call) {
 }
 
 void KafkaTap::tell_kafka(const std::function<void(KafkaChecker&)>& call) {
-    for (const auto& checker : checkers_) {
-        if (KafkaChecker* kafka = checker->as_kafka_checker()) call(*kafka);
-    }
+    tell_kafka_checkers(checkers_, call);
 }
 
 }  // namespace mortar::sim

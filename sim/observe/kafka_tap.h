@@ -7,6 +7,7 @@
 
 #include "sim/base/kafka_checker.h"
 #include "sim/base/kafka_topic_messages.h"
+#include "sim/observe/transaction_tap.h"
 
 namespace mortar::sim {
 
@@ -48,6 +49,7 @@ class KafkaTap {
         FetchOffsets offsets;
         int version = 0;
         std::int32_t bytes_max = 0;
+        bool reads_committed = false;
     };
     struct SentBatch {
         std::string topic;
@@ -85,6 +87,9 @@ class KafkaTap {
     kafka_wire::DeleteTopics on_sent(Pending& pending, const kafka_wire::DeleteTopics& request);
     kafka_wire::DeleteGroups on_sent(Pending& pending, const kafka_wire::DeleteGroups& request);
     kafka_wire::OffsetDelete on_sent(Pending& pending, const kafka_wire::OffsetDelete& request);
+    kafka_wire::TxnOffsetCommit on_sent(Pending& pending,
+                                        const kafka_wire::TxnOffsetCommit& request);
+    kafka_wire::EndTxn on_sent(Pending& pending, const kafka_wire::EndTxn& request);
     SentFetch on_sent(Pending& pending, const kafka_wire::Fetch& request);
     template <class Request>
     Request on_sent(Pending&, const Request& request) {
@@ -114,6 +119,12 @@ class KafkaTap {
                      const kafka_wire::DeleteGroups::Response& response);
     bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& request,
                      const kafka_wire::OffsetDelete::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
+                     const kafka_wire::InitProducerId::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommit& request,
+                     const kafka_wire::TxnOffsetCommit::Response& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::EndTxn& request,
+                     const kafka_wire::EndTxn::Response& response);
     template <class Request>
     bool on_answered(KafkaTicks, const Request&, const typename Request::Response&) {
         return true;
@@ -126,6 +137,8 @@ class KafkaTap {
     void tell_kafka(const std::function<void(KafkaChecker&)>& call);
 
     std::vector<std::unique_ptr<Checker>>& checkers_;
+    TransactionTap transactions_{checkers_};
+    bool has_transactions_ = false;
     FindTopic find_topic_;
     std::function<MonoTime()> now_;
     std::map<ConnId, Connection> connections_;

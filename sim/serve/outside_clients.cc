@@ -43,6 +43,7 @@ class OutsideClients : public Clients, private EventTarget {
         // Leader hints and Kafka's metadata name these addresses.
         for (const auto& broker : state.brokers) {
             broker->configure = [&ports, options, index = broker->index()](BrokerOptions& node) {
+                node.compaction = {};
                 Config& config = node.config;
                 for (std::size_t i = 0; i < config.peers.size() && ports.native.size() > 1; ++i)
                     config.peers[i].client_addr = ports.native[i]->address();

@@ -72,13 +72,14 @@ class UnacknowledgedFinder : public KafkaChecker {
     void read_logs(BrokerNode& leader) {
         const auto& catalog = leader.broker()->catalog();
         for (const auto& [topic_id, topic] : catalog.topics()) {
-            if (topic_id == catalog.kafka_offsets_topic()) continue;
+            if (topic.is_internal()) continue;
             for (std::uint16_t index = 0; index < topic.partition_count; ++index) {
                 Log& log = logs_[{topic_id, PartitionIndex(index)}];
                 log.topic = topic.name;
                 LogFollower reader(partition_folder(topic_id.value, index));
                 for (const SeenRecord& record : reader.advance(leader.cached_image())) {
-                    if (record.is_published || record.is_from_kafka)
+                    // Its transaction decides whether a transactional record counts.
+                    if ((record.is_published || record.is_from_kafka) && !record.is_transactional)
                         log.unacknowledged.emplace(record.sequence, record);
                 }
             }

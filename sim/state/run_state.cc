@@ -8,6 +8,7 @@
 #include "sim/checkers/compaction_checker.h"
 #include "sim/checkers/kafka_checkers.h"
 #include "sim/checkers/retention_checker.h"
+#include "sim/checkers/transaction_checkers.h"
 #include "sim/state/fault_plan.h"
 
 namespace mortar::sim {
@@ -66,6 +67,12 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(make_kafka_generation_checker(violations));
     if (options.scenario == nullptr) checkers.push_back(make_kafka_bytes_checker(view, violations));
     checkers.push_back(make_kafka_hold_checker(view, violations));
+    checkers.push_back(make_atomicity_checker(view, violations));
+    checkers.push_back(make_isolation_checker(view, violations));
+    checkers.push_back(make_durable_commit_checker(view, violations));
+    checkers.push_back(make_fencing_checker(view, violations));
+    const auto calm_for = [this] { return std::max(world.now() - faults_end, Duration()); };
+    checkers.push_back(make_transaction_end_checker(calm_for, violations));
 }
 
 BrokerNode* RunState::broker_of(const SimNode& node) const {

@@ -5,6 +5,7 @@
 
 #include "core/log/record.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/transaction_checkers.h"
 #include "sim/observe/kafka_tap.h"
 
 namespace mortar::sim::kafka_checkers_test {
@@ -457,6 +458,101 @@ TEST_F(KafkaCheckers, report_a_response_that_does_not_fit_its_request) {
     checkers = make_checkers(view, violations);
     respond<Heartbeat>(send(first), {});
     EXPECT_EQ(broken(), "every byte sent to a client decodes strictly");
+}
+
+// Offsets 0 and 1 are in an open transaction of producer 7.
+class TransactionCheckers : public KafkaCheckers {
+  protected:
+    TransactionCheckers() {
+        checkers.clear();
+        checkers.push_back(make_atomicity_checker(view, violations));
+        checkers.push_back(make_isolation_checker(view, violations));
+        checkers.push_back(make_fencing_checker(view, violations));
+        checkers.push_back(make_kafka_offset_checker(view, violations));
+        checkers.push_back(
+            make_transaction_end_checker([this] { return now - MonoTime(); }, violations));
+        initialize(0);
+        write(first);
+    }
+
+    static Batch transactional(Batch batch) {
+        batch.is_transactional = true;
+        return batch;
+    }
+    void initialize(std::int16_t given) {
+        respond<InitProducerId>(ask(InitProducerId{"x", 1'000}), {NO_ERROR, 7, given});
+    }
+    void write(const Batch& batch) {
+        produce(transactional(batch), std::ssize(log));
+        store_as_one_record(transactional(batch));
+    }
+    ConnId ask_to_commit() { return ask(EndTxn{"x", {7, 0}, true}); }
+    void mark(SeenMarker marker) {
+        const std::uint64_t sequence = log.size() + 1;
+        log[sequence] = {.sequence = sequence, .producer_id = 7, .is_gap = true, .marker = marker};
+        store(first, 0);
+    }
+    void read_committed(std::int64_t stable, std::vector<Fetch::Aborted> aborted = {}) {
+        Fetch::Fetched fetched{0, NO_ERROR, std::ssize(log), stable};
+        if (stable > 0) fetched.batches = encode_batch(transactional(first));
+        fetched.aborted = std::move(aborted);
+        respond<Fetch>(ask(Fetch{0, 1, 1000, READ_COMMITTED, {{"t", {{0, 0, 1000}}}}}),
+                       {0, {{"t", {fetched}}}});
+        store(first, 0);
+    }
+    std::string take_broken() {
+        std::string promise = broken();
+        violations = Violations([] { return MonoTime{}; });
+        return promise;
+    }
+};
+
+TEST_F(TransactionCheckers, find_wrong_reads_and_a_transaction_that_hangs) {
+    read_committed(0);
+    EXPECT_EQ(take_broken(), "");
+    now = now + seconds(60);
+    read_committed(0);
+    EXPECT_EQ(take_broken(), "every transaction ends");
+    read_committed(2);
+    EXPECT_PRED_FORMAT2(IsSubstring, "aborted or open", take_broken());
+    mark(SeenMarker::ABORT);
+    read_committed(3, {{7, 0}});
+    EXPECT_EQ(take_broken(), "");
+    read_committed(3);
+    EXPECT_PRED_FORMAT2(IsSubstring, "aborted or open", take_broken());
+    read_committed(0);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never falls", take_broken());
+}
+
+TEST_F(TransactionCheckers, find_an_unwanted_commit_and_torn_transactions) {
+    mark(SeenMarker::COMMIT);
+    EXPECT_PRED_FORMAT2(IsSubstring, "its producer asks", take_broken());
+    ask_to_commit();
+    write(second);
+    tell_kafka_checkers(checkers, [](KafkaChecker& each) {
+        each.on_backup({{{LOG, 5}}, {{LOG, 4}}});
+    });
+    end();
+    EXPECT_EQ(take_broken(), "");
+    tell_kafka_checkers(checkers, [](KafkaChecker& each) { each.on_backup({{{LOG, 5}}, {}}); });
+    end();
+    EXPECT_PRED_FORMAT2(IsSubstring, "whole or not at all", take_broken());
+    mark(SeenMarker::ABORT);
+    EXPECT_PRED_FORMAT2(IsSubstring, "one outcome", take_broken());
+}
+
+TEST_F(TransactionCheckers, find_early_and_lost_offsets_and_zombies) {
+    respond<TxnOffsetCommit>(ask(TxnOffsetCommit{"x", {7, 0}, {"g"}, {{"t", {{0, 5}}}}}),
+                             {{{"t", {{0, NO_ERROR}}}}});
+    answer_offset(ask_offset(), 5);
+    EXPECT_PRED_FORMAT2(IsSubstring, "only a commit that was sent", take_broken());
+    respond<EndTxn>(ask_to_commit(), {NO_ERROR, {7, 1}});
+    answer_offset(ask_offset(), -1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", take_broken());
+    write(second);
+    EXPECT_PRED_FORMAT2(IsSubstring, "fenced producer", take_broken());
+    initialize(1);
+    EXPECT_PRED_FORMAT2(IsSubstring, "given again", take_broken());
 }
 
 }  // namespace

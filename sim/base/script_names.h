@@ -39,8 +39,8 @@ inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};
 
-inline constexpr std::array KAFKA_MODEL_NAMES = {"groups", "topics",    "records",
-                                                 "expiry", "consumers", "rights"};
+inline constexpr std::array KAFKA_MODEL_NAMES = {"groups",    "topics", "records",     "expiry",
+                                                 "consumers", "rights", "transactions"};
 
 inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "fail-a-log-while-it-reopens",

@@ -99,7 +99,9 @@ Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
 Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
                            std::optional<std::uint32_t> skipped_topic_count) {
     Env env = broker.node().env();
-    const Config config = broker.options().config;
+    BrokerOptions options = broker.options();
+    if (broker.configure) broker.configure(options);
+    const Config& config = options.config;
     MORTAR_TRY(
         backup::restore(fiber, env, config, archive_source(archive), nullptr, skipped_topic_count));
     return {};

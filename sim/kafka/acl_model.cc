@@ -17,6 +17,7 @@ const std::vector<std::int8_t>& operations_on(std::int8_t type) {
     static const std::map<std::int8_t, std::vector<std::int8_t>> BY_TYPE = {
         {TOPIC, {READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS}},
         {GROUP, {READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS}},
+        {TRANSACTIONAL_ID, {WRITE, DESCRIBE}},
         {CLUSTER,
          {CREATE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS,
           IDEMPOTENT_WRITE}}};

@@ -8,8 +8,8 @@ namespace mortar::sim::kafka_wire {
 namespace {
 
 AclResource draw_acl_resource(Trial& trial) {
-    const std::int8_t type =
-        trial.one_of({acl::TOPIC, acl::TOPIC, acl::TOPIC, acl::GROUP, acl::GROUP, acl::CLUSTER});
+    const std::int8_t type = trial.one_of({acl::TOPIC, acl::TOPIC, acl::TOPIC, acl::GROUP,
+                                           acl::GROUP, acl::CLUSTER, acl::TRANSACTIONAL_ID});
     if (type == acl::CLUSTER) return {type, acl::CLUSTER_NAME};
     if (trial.rng.one_in(3)) return {type};
     const std::int8_t pattern = trial.one_of({acl::LITERAL, acl::PREFIXED});
@@ -34,7 +34,7 @@ AclBinding draw_binding(Trial& trial) {
 
 AclBinding draw_refused_binding(Trial& trial) {
     std::vector<AclBinding> choices(10, draw_binding(trial));
-    choices[0].resource.type = acl::TRANSACTIONAL_ID;
+    choices[0].resource.type = acl::DELEGATION_TOKEN;
     choices[1].resource = {acl::CLUSTER, "other"};
     choices[2].resource.name = trial.one_of({std::string(), std::string(256, 'n')});
     choices[3].resource.pattern = trial.one_of({acl::ANY, acl::MATCH});

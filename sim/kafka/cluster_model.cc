@@ -27,6 +27,19 @@ std::int8_t acl_operation(Need need) {
 
 }  // namespace
 
+std::int64_t ModelPartition::stable() const {
+    std::int64_t oldest = end();
+    for (const auto& [producer_id, offsets] : open)
+        oldest = std::min(oldest, *offsets.begin());
+    return std::max(start, oldest);
+}
+
+bool ModelTopic::has_policy(const std::string& policy) const {
+    const auto found = settings.find("cleanup.policy");
+    return found == settings.end() ? policy == "delete"
+                                   : found->second.find(policy) != std::string::npos;
+}
+
 bool ModelGroup::is_empty() const {
     return modern ? modern->members().empty() : classic.phase() == ClassicGroup::Phase::EMPTY;
 }
@@ -123,6 +136,14 @@ bool ClusterModel::may_join(std::size_t token, const std::string& group,
     if (may_all(token, Need::CONSUME, topics_of(group))) return true;
     return !subscription.empty() && may_add_topics(token, group, subscription) &&
            may_all(token, Need::CONSUME, groups.at(group).subscriptions());
+}
+
+bool ClusterModel::may_name_transaction(std::size_t token, Need need, const std::string& id) const {
+    if (users.contains(token))
+        return acls.allows(users.at(token), acl_operation(need), acl::TRANSACTIONAL_ID, id);
+    const Permissions& rights = tokens.at(token);
+    if (need == Need::SEE && may_monitor(token)) return true;
+    return !rights.publish.empty() && (rights.groups.empty() || any_matches(rights.groups, id));
 }
 
 // Only "*" matches the empty name.

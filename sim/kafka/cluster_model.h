@@ -6,6 +6,7 @@
 #include "sim/image/kafka_batch.h"
 #include "sim/kafka/acl_model.h"
 #include "sim/kafka/modern_group.h"
+#include "sim/kafka/transaction_model.h"
 
 namespace mortar::sim::kafka_wire {
 
@@ -21,13 +22,19 @@ struct ModelPartition {
     std::map<std::int64_t, ModelBatch> batches;  // by the offset after each
     std::int64_t start = 0;
     std::map<std::int64_t, std::int32_t> last_sequences;  // by idempotent producer
+    std::map<std::int64_t, std::set<std::int64_t>> open;  // offsets, by transactional producer
+    std::set<std::int64_t> hidden;  // offsets of markers, and of aborted and compacted records
 
     std::int64_t end() const { return std::ssize(records); }
+    std::int64_t stable() const;
 };
 
 struct ModelTopic {
     std::vector<ModelPartition> partitions;
     std::map<std::string, std::string> settings;
+
+    // "compact" or "delete".
+    bool has_policy(const std::string& policy) const;
 };
 
 struct ModelGroup {
@@ -68,6 +75,8 @@ struct ClusterModel {
     bool may_start_group(std::size_t token, const std::string& group, const Names& names) const;
     bool may_add_topics(std::size_t token, const std::string& group, const Names& names) const;
     bool may_join(std::size_t token, const std::string& group, const Names& subscription) const;
+    // It takes SEE or PUBLISH.
+    bool may_name_transaction(std::size_t token, Need need, const std::string& id) const;
     bool is_administrator(std::size_t token) const;
     bool may_monitor(std::size_t token) const { return may_on_cluster(token, acl::DESCRIBE); }
     bool may_on_cluster(std::size_t token, std::int8_t operation) const;
@@ -102,8 +111,7 @@ struct ClusterModel {
     std::map<ScramName, ScramSecret> credentials;
     AclModel acls;
     std::map<std::string, ModelTopic> topics;
-    // The partition counts of topics that a leader refused to compact, by its epoch and their name.
-    std::map<std::pair<std::int32_t, std::string>, std::int32_t> declared_counts;
+    std::map<std::string, ModelTransaction> transactions;
     std::map<std::string, ModelGroup> groups;
     GroupOutbox outbox;
     std::int32_t leader_epoch = -1;

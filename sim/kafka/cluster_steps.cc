@@ -17,6 +17,13 @@ constexpr std::array SENT_APIS = {SaslHandshake::API,
                                   SaslAuthenticate::API,
                                   Metadata::API,
                                   InitProducerId::API,
+                                  AddPartitionsToTxn::API,
+                                  AddOffsetsToTxn::API,
+                                  TxnOffsetCommit::API,
+                                  EndTxn::API,
+                                  WriteTxnMarkers::API,
+                                  DescribeTransactions::API,
+                                  ListTransactions::API,
                                   Produce::API,
                                   Fetch::API,
                                   ListOffsets::API,
@@ -166,6 +173,23 @@ void ask_for_empty_lists(Trial& trial) {
                      {trial.model.cluster_error(other.token, acl::DESCRIBE_CONFIGS)});
 }
 
+// The id is never created, because its timeout is too long. Rights come before that.
+void name_a_transaction(Trial& trial, Route route) {
+    const std::string id = TRIAL_GROUPS.front();
+    const auto error_with = [&](Need need, std::int16_t if_allowed) {
+        if (!trial.model.may_name_transaction(route.token, need, id))
+            return TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        return route.broker == trial.leader ? if_allowed : NOT_COORDINATOR;
+    };
+    trial.talk.check(route, InitProducerId{id},
+                     {error_with(Need::PUBLISH, INVALID_TRANSACTION_TIMEOUT)});
+    trial.talk.check(route, EndTxn{id, {1, 0}},
+                     {error_with(Need::PUBLISH, INVALID_PRODUCER_ID_MAPPING)});
+    route.version = 0;
+    trial.talk.check(route, DescribeTransactions{{id}},
+                     {{{error_with(Need::SEE, TRANSACTIONAL_ID_NOT_FOUND), id}}});
+}
+
 Permissions draw_permissions(Trial& trial) {
     const auto draw_patterns = [&trial](std::uint64_t one_in) {
         using Patterns = Permissions::Patterns;
@@ -215,9 +239,7 @@ void step_inspect_cluster(Trial& trial) {
 
 void step_init_producer(Trial& trial) {
     const Route route = trial.draw_route_to_any(InitProducerId::API);
-    if (trial.rng.one_in(4))
-        return trial.talk.check(route, InitProducerId{"transaction"},
-                                {TRANSACTIONAL_ID_AUTHORIZATION_FAILED});
+    if (trial.rng.one_in(4)) return name_a_transaction(trial, route);
     if (const ClusterModel& model = trial.model;
         model.users.contains(route.token) &&
         !model.may_on_cluster(route.token, acl::IDEMPOTENT_WRITE) &&

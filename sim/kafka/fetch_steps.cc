@@ -49,7 +49,7 @@ Fetch::Fetched predict_fetched(Trial& trial, Route route, const TopicPartition& 
     const ModelPartition& log = trial.model.partition(partition);
     if (asked.offset < log.start || asked.offset > log.end())
         return {asked.index, OFFSET_OUT_OF_RANGE};
-    return {asked.index, NO_ERROR, log.end(), log.end(), {}, log.start};
+    return {asked.index, NO_ERROR, log.end(), log.stable(), {}, log.start};
 }
 
 // A stored batch comes whole, unless the client cannot take it or must not see its beginning.
@@ -266,7 +266,8 @@ void step_fetch(Trial& trial) {
     if (trial.rng.one_in(3)) request.bytes_max = trial.number(1, 400);
     request.wait_ms_max = trial.one_of({0, 60});
     request.bytes_min = trial.one_of({0, 1, 1});
-    request.isolation_level = trial.one_of<std::int8_t>({0, 1});
+    // step_fetch_committed knows what differs.
+    if (!trial.has_transactions) request.isolation_level = trial.one_of<std::int8_t>({0, 1});
     check_fetch(trial, trial.draw_route(Fetch::API), request);
 }
 

@@ -71,9 +71,10 @@ void step_find_coordinator(Trial& trial) {
         FindCoordinator{trial.draw_groups(), trial.one_of<std::int8_t>({0, 0, 0, 0, 1})}, route);
     FindCoordinator::Response predicted;
     for (const std::string& name : request.groups) {
-        if (request.key_type != 0) {
+        const bool is_of_group = request.key_type != TRANSACTION_KEY;
+        if (!is_of_group && !trial.model.may_name_transaction(route.token, Need::SEE, name)) {
             predicted.groups.push_back({name, TRANSACTIONAL_ID_AUTHORIZATION_FAILED});
-        } else if (!trial.model.may_name_group(route.token, Need::SEE, name)) {
+        } else if (is_of_group && !trial.model.may_name_group(route.token, Need::SEE, name)) {
             predicted.groups.push_back({name, GROUP_AUTHORIZATION_FAILED});
         } else {
             predicted.groups.push_back({name, NO_ERROR, trial.endpoint(trial.leader)});

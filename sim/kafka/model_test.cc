@@ -1,7 +1,7 @@
 #include "sim/kafka/model_test.h"
 
 #include "sim/acceptance/acceptance.h"
-#include "sim/kafka/steps.h"
+#include "sim/kafka/transaction_steps.h"
 
 namespace mortar::sim {
 
@@ -9,7 +9,15 @@ namespace kafka_wire {
 namespace {
 
 // In the order of KAFKA_MODEL_NAMES.
-enum class Focus : std::uint8_t { GROUPS, TOPICS, RECORDS, EXPIRY, CONSUMERS, RIGHTS };
+enum class Focus : std::uint8_t {
+    GROUPS,
+    TOPICS,
+    RECORDS,
+    EXPIRY,
+    CONSUMERS,
+    RIGHTS,
+    TRANSACTIONS
+};
 
 using Step = void (*)(Trial&);
 struct WeightedStep {
@@ -91,6 +99,7 @@ void configure_brokers(Trial& trial, Focus focus) {
                          trial.one_of<std::size_t>({3, 4, 6})};
     trial.creates_by_use = !trial.rng.one_in(3);
     trial.has_modern_groups = focus == Focus::CONSUMERS || focus == Focus::RIGHTS;
+    trial.has_transactions = focus == Focus::TRANSACTIONS;
     if (trial.has_modern_groups) {
         trial.model.rules.session_timeout = milliseconds(trial.number(2'000, 6'000));
         trial.model.rules.heartbeat_interval = milliseconds(trial.number(500, 2'000));
@@ -118,6 +127,9 @@ void configure_brokers(Trial& trial, Focus focus) {
             config.partition_default_count = DEFAULT_PARTITION_COUNT;
             options.ledger_bytes_min = 4096;  // so the offsets topic is compacted early
             options.journal = {};
+            // Each log syncs its own file, so that one can stall alone.
+            if (focus == Focus::TRANSACTIONS) options.journal.direct_bytes = 1;
+            if (focus != Focus::TRANSACTIONS) options.compaction = {};
             options.retention_interval = BrokerOptions().retention_interval;
         };
     }
@@ -145,7 +157,7 @@ void run_round(Trial& trial, Focus focus) {
     }
 }
 
-void run_trial(Trial& trial, Focus focus) {
+void run_trial(Trial& trial, Site& site, Focus focus) {
     configure_brokers(trial, focus);
     trial.forget_topic_id(GONE_TOPIC);
     for (const char* name : TRIAL_TOPICS)
@@ -156,6 +168,7 @@ void run_trial(Trial& trial, Focus focus) {
     // The first commit creates the offsets topic, which takes longer than DEADLINE_MARGIN.
     commit_offsets(trial, trial.direct(OffsetCommit::API), {{"h"}, {{"b", {{0, 0}}}}});
     if (focus == Focus::EXPIRY) return let_groups_expire(trial);
+    if (focus == Focus::TRANSACTIONS) return run_transaction_trial(trial, site);
     add_tokens(trial);
     if (focus == Focus::RIGHTS) return run_rights_trial(trial);
     for (int round = 0; round < ROUND_COUNT && trial.goes_on(); ++round) {
@@ -183,7 +196,7 @@ Result<std::uint64_t> run_kafka_model_test(std::uint64_t number, const DrillScen
     return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr}, [focus](Site& site) {
         const auto trial = std::make_unique<kafka_wire::Trial>(
             site.cluster(), focus == kafka_wire::Focus::RIGHTS ? kafka_wire::USER_HOST : "kafka");
-        kafka_wire::run_trial(*trial, focus);
+        kafka_wire::run_trial(*trial, site, focus);
         return trial->talk.verdict();
     });
 }

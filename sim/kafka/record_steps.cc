@@ -9,11 +9,6 @@ namespace {
 
 constexpr std::int64_t HOUR_MS = 3'600'000;
 
-std::int64_t leader_time(const Trial& trial) {
-    return static_cast<std::int64_t>(
-        trial.cluster.brokers()[trial.leader]->node().clock().wall_unix_ms());
-}
-
 Codec stored_codec(const ModelTopic& topic, Codec sent) {
     constexpr std::array NAMES = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
     const auto type = topic.settings.find("compression.type");
@@ -34,11 +29,11 @@ Codec draw_codec(Trial& trial, Route route, const std::string& name) {
 // Timestamps repeat, and go back.
 Batch draw_batch(Trial& trial, Route route, const TopicPartition& partition) {
     Batch batch;
-    // After MESSAGE_TOO_LARGE, an idempotent producer would have to stay on its connection.
+    // After a refusal, an idempotent producer would have to stay on its connection.
     if (!trial.producer_ids.empty() &&
         trial.model.partition_error(0, Need::SEE, partition) == NO_ERROR &&
         !trial.model.topics[partition.first].settings.contains("max.message.bytes") &&
-        trial.rng.one_in(2)) {
+        !trial.model.topics[partition.first].has_policy("compact") && trial.rng.one_in(2)) {
         const std::int64_t id = trial.any_of(trial.producer_ids);
         const auto& known = trial.model.partition(partition).last_sequences;
         batch = {id, 0, known.contains(id) ? known.at(id) + 1 : 0};
@@ -72,14 +67,17 @@ std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batc
     if (batch.codec == Codec::ZSTD && route.version < PRODUCE_VERSION_OF_ZSTD)
         return UNSUPPORTED_COMPRESSION_TYPE;
     if (exceeds(std::ssize(encode_batch(batch)), "max.message.bytes")) return MESSAGE_TOO_LARGE;
-    if (has_append_time(topic)) return NO_ERROR;
+    std::int16_t error = NO_ERROR;
     for (const Record& record : batch.records) {
+        const bool lacks_key = !record.key && topic.has_policy("compact");
+        if (lacks_key) error = INVALID_RECORD;
+        if (lacks_key || has_append_time(topic)) continue;
         const std::int64_t ahead_ms = record.timestamp_unix_ms - now_unix_ms;
         if (exceeds(ahead_ms, "message.timestamp.after.max.ms") ||
             exceeds(-ahead_ms, "message.timestamp.before.max.ms"))
             return INVALID_TIMESTAMP;
     }
-    return NO_ERROR;
+    return error;
 }
 
 std::int64_t append_time_in(const Produce::Response& response, const TopicPartition& partition) {
@@ -127,14 +125,6 @@ void list_offsets(Trial& trial, Route route, const ListOffsets& request) {
     trial.talk.check(route, request, predicted);
 }
 
-void read_back_position(Trial& trial, const std::vector<TopicPartition>& partitions,
-                        std::int64_t time) {
-    ListOffsets request;
-    for (const auto& [name, index] : partitions)
-        add_partition(request.topics, name, {index, time});
-    list_offsets(trial, trial.direct(ListOffsets::API), request);
-}
-
 OffsetForLeaderEpoch::End predict_epoch_end(const ModelPartition& log,
                                             const OffsetForLeaderEpoch::Partition& asked,
                                             std::int32_t leader_epoch) {
@@ -147,6 +137,11 @@ OffsetForLeaderEpoch::End predict_epoch_end(const ModelPartition& log,
 }
 
 }  // namespace
+
+std::int64_t leader_time(const Trial& trial) {
+    return static_cast<std::int64_t>(
+        trial.cluster.brokers()[trial.leader]->node().clock().wall_unix_ms());
+}
 
 std::int32_t draw_leader_epoch(Trial& trial) {
     return trial.rng.one_in(2) ? -1 : trial.model.leader_epoch + trial.one_of({0, 0, 0, 0, -1, 1});
@@ -230,6 +225,14 @@ void step_list_offsets(Trial& trial) {
     list_offsets(trial, route, as_sent(request, route));
 }
 
+void read_back_position(Trial& trial, const std::vector<TopicPartition>& partitions,
+                        std::int64_t time) {
+    ListOffsets request;
+    for (const auto& [name, index] : partitions)
+        add_partition(request.topics, name, {index, time});
+    list_offsets(trial, trial.direct(ListOffsets::API), request);
+}
+
 void read_back_positions(Trial& trial) {
     for (const std::int64_t time : {LATEST_TIME, EARLIEST_TIME, MAX_TIMESTAMP_TIME})
         read_back_position(trial, trial.all_partitions(), time);
@@ -263,6 +266,8 @@ void step_delete_records(Trial& trial) {
         DeleteRecords::Start start{partition.second, leader_error(trial, DeleteRecords::API, route,
                                                                   Need::DELETE, partition)};
         std::int64_t offset = -1;  // the end
+        if (start.error == NO_ERROR && !trial.model.topics[partition.first].has_policy("delete"))
+            start.error = POLICY_VIOLATION;
         if (start.error == NO_ERROR) {
             ModelPartition& log = trial.model.partition(partition);
             offset = trial.number(-2, log.end() + 1);

@@ -19,7 +19,7 @@ constexpr auto ENFORCED_CHOICES = std::to_array<SettingChoice>({
     {"message.timestamp.before.max.ms", "60000"},
     {"message.timestamp.after.max.ms", "60000"},
 });
-// No limit is so low that retention would remove a record during the test.
+// No limit is so low that retention or compaction would remove a record during the test.
 constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
     {"retention.ms", "-1"},
     {"retention.ms", "86400000"},
@@ -36,11 +36,13 @@ constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
     {"compression.type", "gzip"},
     {"compression.type", "snappy"},
     {"compression.type", "lz4"},
-    {"segment.ms", "1"},
+    {"segment.ms", "86400000"},
     {"min.insync.replicas", "1"},
-    {"cleanup.policy", "compact", false},
+    {"cleanup.policy", "compact"},
     {"compression.type", "zip", false},
     {"retention.ms", "-2", false},
+    {"cleanup.policy", "compact,delete"},
+    {"cleanup.policy", "shrink", false},
     {"retention.bytes", "1k", false},
     {"no.such.setting", "1", false},
 });
@@ -68,6 +70,7 @@ void describe_configs(Trial& trial, Route route, const DescribeConfigs& request)
 // Checkers 30 and 50 judge what a policy removes.
 void expect_policy(Trial& trial, const std::string& name, const ModelTopic& topic) {
     const auto limit = [&topic](const std::string& key) -> std::uint64_t {
+        if (!topic.has_policy("delete")) return 0;
         const auto found = topic.settings.find(key);
         return found == topic.settings.end() || found->second == "-1" ? 0
                                                                       : std::stoull(found->second);

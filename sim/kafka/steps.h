@@ -43,6 +43,7 @@ void step_change_leader(Trial& trial);
 void clear_deadlines(Trial& trial);
 void pass_time(Trial& trial, Duration duration);
 void restart_cluster(Trial& trial);
+void find_new_leader(Trial& trial, const BrokerNode* deposed);
 
 // group_steps.cc
 void step_find_coordinator(Trial& trial);
@@ -85,6 +86,9 @@ void step_list_offsets(Trial& trial);
 void step_find_epoch_ends(Trial& trial);
 void step_delete_records(Trial& trial);
 void read_back_positions(Trial& trial);
+void read_back_position(Trial& trial, const std::vector<TopicPartition>& partitions,
+                        std::int64_t time);
+std::int64_t leader_time(const Trial& trial);
 void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& partitions);
 // Mostly none or the current one.
 std::int32_t draw_leader_epoch(Trial& trial);

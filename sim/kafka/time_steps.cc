@@ -52,29 +52,8 @@ void await_stored_groups(Trial& trial) {
     } while (trial.goes_on() && next != trial.model.next_deadline());
 }
 
-// Sessions start again when the new leader has loaded the groups.
 void follow_new_leader(Trial& trial, const BrokerNode* deposed) {
-    DrillCluster& cluster = trial.cluster;
-    trial.waiting.clear();
-    trial.talk.close_connections();
-    if (!trial.talk.require(cluster.step_until("a new leader serves", [&] {
-            return cluster.leader() != nullptr && cluster.leader() != deposed;
-        })))
-        return;
-    const ReplicaView view = cluster.leader()->replica_view();
-    trial.leader = view.broker;
-    trial.leads_since = trial.now();
-    trial.model.leader_epoch = static_cast<std::int32_t>(view.leader_epoch.value) - 1;
-    while (trial.goes_on()) {
-        const ExchangePtr probe = trial.talk.send(trial.direct(ListGroups::API), ListGroups());
-        trial.talk.await(*probe, Conversation::PATIENCE);
-        if (probe->body.ok() && trial.talk.receive<ListGroups>(*probe).head.error == NO_ERROR)
-            break;
-        trial.talk.expect(trial.now() < trial.leads_since + seconds(2),
-                          "a new leader loads its groups");
-        cluster.wait(milliseconds(5));
-    }
-    trial.model.reload_groups(trial.now());
+    find_new_leader(trial, deposed);
     read_back_groups(trial);
     read_back_offsets(trial);
     read_back_positions(trial);
@@ -155,6 +134,31 @@ void pass_time(Trial& trial, Duration duration) {
 
 void step_wait(Trial& trial) {
     pass_time(trial, milliseconds(trial.number(50, trial.rng.one_in(6) ? 4'000 : 700)));
+}
+
+// Sessions start again when the new leader has loaded the groups.
+void find_new_leader(Trial& trial, const BrokerNode* deposed) {
+    DrillCluster& cluster = trial.cluster;
+    trial.waiting.clear();
+    trial.talk.close_connections();
+    if (!trial.talk.require(cluster.step_until("a new leader serves", [&] {
+            return cluster.leader() != nullptr && cluster.leader() != deposed;
+        })))
+        return;
+    const ReplicaView view = cluster.leader()->replica_view();
+    trial.leader = view.broker;
+    trial.leads_since = trial.now();
+    trial.model.leader_epoch = static_cast<std::int32_t>(view.leader_epoch.value) - 1;
+    while (trial.goes_on()) {
+        const ExchangePtr probe = trial.talk.send(trial.direct(ListGroups::API), ListGroups());
+        trial.talk.await(*probe, Conversation::PATIENCE);
+        if (probe->body.ok() && trial.talk.receive<ListGroups>(*probe).head.error == NO_ERROR)
+            break;
+        trial.talk.expect(trial.now() < trial.leads_since + seconds(2),
+                          "a new leader loads its groups");
+        cluster.wait(milliseconds(5));
+    }
+    trial.model.reload_groups(trial.now());
 }
 
 void restart_cluster(Trial& trial) {

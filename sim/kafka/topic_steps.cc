@@ -69,11 +69,6 @@ Metadata::Topic predict_topic(Trial& trial, Route route, const Metadata& request
     return topic;
 }
 
-std::int32_t partition_count_by_use(const ClusterModel& model, const std::string& name) {
-    const auto declared = model.declared_counts.find({model.leader_epoch, name});
-    return declared == model.declared_counts.end() ? DEFAULT_PARTITION_COUNT : declared->second;
-}
-
 void check_metadata(Trial& trial, Route route, const Metadata& request) {
     ClusterModel& model = trial.model;
     const ExchangePtr exchange = trial.talk.send(route, request);
@@ -83,7 +78,7 @@ void check_metadata(Trial& trial, Route route, const Metadata& request) {
         if (request.may_create && trial.creates_by_use && !asked.name.empty() &&
             model.may(route.token, Need::SEE, asked.name) &&
             model.topic_error(route.token, Need::CREATE, asked.name) == UNKNOWN_TOPIC_OR_PARTITION)
-            add_topic(trial, asked.name, partition_count_by_use(model, asked.name));
+            add_topic(trial, asked.name, DEFAULT_PARTITION_COUNT);
         predicted.topics.push_back(predict_topic(trial, route, request, asked));
     }
     auto seen = trial.talk.receive<Metadata>(*exchange);
@@ -147,9 +142,6 @@ CreateTopics::Created predict_creation(Trial& trial, Route route, const CreateTo
     std::int32_t count =
         topic.partition_count == -1 ? DEFAULT_PARTITION_COUNT : topic.partition_count;
     if (!topic.placements.empty()) count = 1;
-    if (created.error == INVALID_CONFIG && !request.only_validates &&
-        route.broker == trial.leader && as_map(topic.settings)["cleanup.policy"] == "compact")
-        trial.model.declared_counts[{trial.model.leader_epoch, topic.name}] = count;
     if (created.error != NO_ERROR) return created;
     created.partition_count = count;
     for (const auto& [name, value] : as_map(topic.settings))
@@ -229,7 +221,8 @@ void step_create_topics(Trial& trial) {
 void create_missing_topics(Trial& trial) {
     CreateTopics request;
     for (const char* name : TRIAL_TOPICS)
-        request.topics.push_back({name, trial.number(1, trial.has_modern_groups ? 5 : 2)});
+        request.topics.push_back(
+            {name, trial.number(trial.has_transactions ? 2 : 1, trial.has_modern_groups ? 5 : 2)});
     create_topics(trial, trial.direct(CreateTopics::API), request);
 }
 

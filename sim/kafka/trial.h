@@ -69,6 +69,7 @@ struct Trial {
     ClusterModel model;
     bool creates_by_use = false;
     bool has_modern_groups = false;
+    bool has_transactions = false;
     std::size_t leader = 0;
     MonoTime leads_since;
     std::map<RequestId, ExchangePtr> waiting;         // JoinGroup and SyncGroup

@@ -125,6 +125,8 @@ BrokerOptions BrokerNode::options() const {
         options.config.advertise_kafka = kafka_address(index_, count);
         options.config.kafka_initial_rebalance_delay_ms =
             static_cast<std::uint32_t>(params_["kafka_join_delay_ms"]);
+        options.kafka_producer_epoch_max =
+            static_cast<std::int16_t>(params_["transaction_epoch_max"]);
     }
     if (count == 1) return options;
     options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));

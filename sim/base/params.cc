@@ -179,8 +179,16 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_batches", "",
          "1 = with kafka, batches are compressed, and read and deleted in part", 0, 1,
          one_of({0, 1, 1, 1})},
+        {LOAD, "transactions", "",
+         "with kafka and format 4, which a pin implies: an exactly-once application that fences by "
+         "1 transactional ids, 2 groups",
+         0, 2, one_of({0, 0, 0, 0, 1, 2})},
+        {LOAD, "transaction_stalls", "", "1 = with transactions, one log stalls during a commit", 0,
+         1, one_of({0, 1, 1, 1})},
+        {LOAD, "transaction_epoch_max", "", "the last epoch of a transactional producer's id", 2,
+         32766, one_of({5, 32766, 32766})},
         {LOAD, "kafka_model", "", "a model predicts a new cluster's Kafka responses, mostly about",
-         0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 6, 1, 0, 3, 5, 0})},
+         0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 6, 1, 7, 3, 5, 0})},
         {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
          one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
                  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
@@ -362,6 +370,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 7) pins.try_emplace("compaction", 0);
     if (version->second <= 7) pins.try_emplace("saturation", 0);
     if (version->second <= 7) pins.try_emplace("kafka_model", 0);
+    if (version->second <= 7) pins.try_emplace("transactions", 0);
     if (version->second <= 7) pins.try_emplace("kafka_batches", 0);
     if (version->second <= 7) pins.try_emplace("gathered_writes", 0);
 }
@@ -386,9 +395,11 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     const bool is_wide = wide != pins.end() && wide->second != 0;
     std::map<std::string, std::uint64_t> fixed = pins;
     add_implied_pins(fixed, is_wide);
+    if (pins.contains("transactions") && pins.at("transactions") != 0)
+        fixed.try_emplace("kafka", 1);
     const std::uint64_t newest_format =
         earlier_draw(pins, "format") != nullptr ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4;
-    for (const char* name : {"compaction", "kafka", "long_ids"}) {
+    for (const char* name : {"compaction", "kafka", "long_ids", "transactions"}) {
         if (const auto pin = pins.find(name); pin != pins.end() && pin->second != 0)
             fixed.try_emplace("format", newest_format);
     }

@@ -502,6 +502,16 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "kafka checker: retention has overtaken a fetch", "it gets OFFSET_OUT_OF_RANGE"},
         {THREE, "kafka checker: an unacknowledged commit is returned", "it must stay"},
         {BOTH, "kafka checker: a stale generation commits", "it must be refused"},
+        {BOTH, "transaction: a producer has used its last epoch", "it gets a new id"},
+        {BOTH, "transaction: an EndTxn is repeated", "it gets the same response"},
+        {BOTH, "transaction: a leader inherits a decision", "it writes the missing markers"},
+        {NONE, "transaction: a batch outlives its join", "the next leader adds its partition"},
+        {BOTH, "pipeline: a zombie is fenced", "another processor has taken its task"},
+        {BOTH, "pipeline: an offset is pending", "the next processor waits for that transaction"},
+        {BOTH, "pipeline: a late EndTxn loses its connection", "the next transaction stays open"},
+        {BOTH, "transaction checker: a consumer drops aborted records", "Fetch has listed them"},
+        {NONE, "transaction checker: a backup has a decision without its marker",
+         "a restore would complete the commit"},
 
         // Compaction.
         {BOTH, "compaction: the key map is full", "the pass ends early, and another follows"},

@@ -53,6 +53,8 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"backups", {0}},
         {"compaction", {0, 1}},
         {"retention_rounds", {0}},
+        {"transactions", {0}},
+        {"transaction_stalls", {0}},
         {"kafka", {0}},
         {"kafka_producers", {1, 2}},
         {"kafka_join_delay_ms", {0}},

@@ -98,6 +98,7 @@ class ServeScenario : public Scenario {
                 {"kafka", options_.first_kafka_port ? 1 : 0},
                 {"kafka_join_delay_ms",
                  options_.is_test ? 0 : defaults.kafka_initial_rebalance_delay_ms},
+                {"transaction_epoch_max", BrokerOptions().kafka_producer_epoch_max},
                 {"long_ids", 0},
                 {"disk", 1},
                 {"segment_max_bytes", 1'048'576},

@@ -26,6 +26,9 @@ Episodes::Episodes(RunState& state) {
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
     if (has_kafka(params))
         std::ranges::move(make_kafka_episodes(state), std::back_inserter(episodes_));
+    if (has_kafka(params) && params["transactions"] != 0 &&
+        Features(format_plan(params).last).transactions)
+        std::ranges::move(make_transaction_episodes(state), std::back_inserter(episodes_));
 }
 
 Episodes::~Episodes() {

@@ -22,6 +22,7 @@ std::unique_ptr<Episode> make_compaction_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);
 std::unique_ptr<Episode> make_idle_topics_episode(RunState& state);
 std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state);
+std::vector<std::unique_ptr<Episode>> make_transaction_episodes(RunState& state);
 
 class Episodes {
   public:

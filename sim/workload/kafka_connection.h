@@ -33,6 +33,10 @@ class KafkaConnection {
     // Without any, it keeps to the versions that name topics.
     kafka_wire::TopicIds& topic_ids() { return topic_ids_; }
     std::int16_t version_of(kafka_wire::Api api);
+    // In place of the one that it has. No response may be outstanding.
+    void draw_version(kafka_wire::Api api, int oldest, int newest) {
+        versions_[api.key] = static_cast<std::int16_t>(rng_.between(oldest, newest));
+    }
 
     template <class Request>
     Result<void> send(Fiber& fiber, Request request) {

@@ -126,6 +126,7 @@ TEST(Params, that_are_pinned_change_no_other) {
         Values expected = free;
         expected[name] = value + 1;
         if (name == "kafka") expected["format"] = FORMAT_STARTS_AT_4;
+        if (name == "transactions") expected["kafka"] = 1;
         EXPECT_EQ(Params(5, {{"wide", 1}, {name, value + 1}}).all(), expected);
     }
 }

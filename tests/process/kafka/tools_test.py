@@ -93,7 +93,7 @@ class Tools(KafkaCase):
         self.assertEqual(self.retention("t"), (7200000, 1073741824))
         self.tool(*configs, "--alter", "--delete-config", "retention.bytes")
         self.assertEqual(self.retention("t"), (7200000, None))
-        self.tool(*configs, "--alter", "--add-config", "cleanup.policy=compact", code=1, says="InvalidConfigurationException")
+        self.tool(*configs, "--alter", "--add-config", "cleanup.policy=other", code=1, says="InvalidConfigurationException")
 
     def test_consumer_groups(self):
         self.cluster.create_topic("t")

@@ -89,20 +89,14 @@ class Settings(Case):
         self.assertEqual(json.loads(restored.nodes[0].request("/stats?topic=t")[2])["topics"][0]["settings"], expected)
         restored.cli("topics", "describe", "t", says="setting segment.ms=5000\n")
 
-    def test_compaction_is_refused_in_every_form(self):
-        self.start()
-        for policy in ("compact", "compact,delete"):
-            self.assertEqual(self.error_of(self.create, "t", {"cleanup.policy": policy}).code(), ERROR.INVALID_CONFIG)
-        self.create("t", {})
-        self.assertIn("no compaction", self.error_of(self.alter, "t", {"cleanup.policy": "compact"}, "APPEND").str())
-        self.assertEqual(self.own_settings("t"), {})
-
-    def test_a_refused_compacted_topic_gets_its_partitions_when_it_is_used(self):
+    def test_retention_applies_only_while_the_cleanup_policy_has_delete(self):
         self.start(3)
-        self.assertEqual(self.error_of(self.create, "t", {"cleanup.policy": "compact", "retention.ms": "1"}, 7).code(), ERROR.INVALID_CONFIG)
-        self.connect(self.followers()[0]).call("Metadata", topics=["t"], auto_create=True)
-        self.produce("t", [{"value": b"v", "partition": 6}])
-        self.assertEqual((self.native("t")["partitions"], self.own_settings("t")), (7, {}))
+        self.create("t", {"cleanup.policy": "compact", "retention.ms": "5000"})
+        self.assertIsNone(self.native("t")["retention"]["max_age_ms"])
+        for operation, policy, max_age_ms in ("APPEND", "compact,delete", 5000), ("SUBTRACT", "compact", None), ("SET", "delete", 5000):
+            self.alter("t", {"cleanup.policy": "delete"}, operation)
+            self.assertEqual(self.own_settings("t"), {"cleanup.policy": policy, "retention.ms": "5000"})
+            self.assertEqual(self.native("t")["retention"]["max_age_ms"], max_age_ms)
 
     def test_retention_bytes_stay_when_partitions_are_added_natively(self):
         cli = self.start().cli
@@ -164,6 +158,7 @@ class Settings(Case):
         retention = {"retention.ms": "60000", "retention.bytes": str(MIB)}
         self.assertEqual(self.own_settings("t"), retention)
         self.assertIn("needs storage format 4", self.error_of(self.alter, "t", {"max.message.bytes": "64000"}).str())
+        self.assertIn("needs storage format 4", self.error_of(self.create, "table", {"cleanup.policy": "compact"}).str())
         self.cluster.cli("cluster", "upgrade")
         self.alter("t", {"max.message.bytes": "64000"})
         self.assertEqual(self.own_settings("t"), retention | {"max.message.bytes": "64000"})

@@ -153,6 +153,7 @@ Json describe(const Message& message) {
             {"attempt", message.attempt},
             {"headers", describe(message.headers)},
             {"timestamp_ms", message.timestamp_unix_ms},
+            {"tombstone", message.is_tombstone},
             {"replayed", message.is_replayed}};
 }
 
@@ -175,8 +176,9 @@ void publish_results_and_die(Client& client) {
 }
 
 mortarmq::Verdict judge(const std::string& value, const Message& message) {
-    return value == "reject" && !message.is_replayed ? mortarmq::Verdict::REJECT
-                                                     : mortarmq::Verdict::ACK;
+    return (value == "reject" || message.is_tombstone) && !message.is_replayed
+               ? mortarmq::Verdict::REJECT
+               : mortarmq::Verdict::ACK;
 }
 
 class Driver {
@@ -245,9 +247,10 @@ class Driver {
         const std::vector<std::string> values = command["values"];
         const auto outgoing = [&command](std::string value) {
             value.resize(std::max(value.size(), command.value("size", std::size_t{0})), '.');
-            return mortarmq::OutgoingMessage{
-                command["topic"], command.value("key", ""), std::move(value),
-                parse_headers(command.value("headers", Json::array()))};
+            return mortarmq::OutgoingMessage{command["topic"], command.value("key", ""),
+                                             std::move(value),
+                                             parse_headers(command.value("headers", Json::array())),
+                                             command.value("tombstone", false)};
         };
         const std::size_t thread_count = command.value("threads", std::size_t{0});
         std::vector<std::jthread> threads;

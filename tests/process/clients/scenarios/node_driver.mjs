@@ -59,14 +59,14 @@ async function startPublish(topic, value, size, publishOptions) {
 
 function announce(message) {
   const value = unpadded(message.value);
-  const { partition, sequence, attempt, isReplayed } = message;
-  emit({ event: "message", value, size: message.value.length, partition, sequence, attempt, replayed: isReplayed, ...propertiesOf(message) });
+  const { partition, sequence, attempt, isReplayed, isTombstone: tombstone } = message;
+  emit({ event: "message", value, size: message.value.length, partition, sequence, attempt, replayed: isReplayed, tombstone, ...propertiesOf(message) });
   return value;
 }
 
 async function handle(message) {
   const value = announce(message);
-  if (value === "reject" && !message.isReplayed) message.nack("reject");
+  if ((value === "reject" || message.isTombstone) && !message.isReplayed) message.nack("reject");
   if (value === "throw") throw Object.assign(new Error("thrown by the handler"), { name: "HANDLER", outcome: "refused" });
   if (value === "die") process.kill(process.pid, "SIGKILL");
   if (value === "hold") await released;
@@ -99,8 +99,8 @@ const commands = {
     client = await connect(options);
   },
 
-  async publish({ topic, values, key = "", size = 0, threads = 0, headers }) {
-    const publishOptions = { key, headers: headers?.map(([name, value]) => [name, Buffer.from(value, "hex")]) };
+  async publish({ topic, values, key = "", size = 0, threads = 0, headers, tombstone }) {
+    const publishOptions = { key, tombstone, headers: headers?.map(([name, value]) => [name, Buffer.from(value, "hex")]) };
     const rest = values.values();
     await Promise.all(Array.from({ length: threads || 1 }, async () => {
       for (const value of rest) {

@@ -55,6 +55,19 @@ def bad_headers_are_refused_before_they_are_sent(world):
 
 
 @scenario()
+def a_tombstone_differs_from_an_empty_value_also_after_a_replay(world):
+    world.start()
+    client = world.consumer()
+    client.publish("", key="k")
+    client.publish("", key="k", headers=HEADERS, tombstone=True)
+    client.call("replay", topic="t", count=1)
+    expected = [(0, False, False, []), (0, True, False, HEADERS), (0, True, True, HEADERS)]
+    fields = "size", "tombstone", "replayed", "headers"
+    assert pick(client.expect("message", 3), *fields) == expected
+    assert pick(client.read("earliest"), *fields) == expected
+
+
+@scenario()
 def a_compacted_topic_refuses_only_the_messages_without_a_key(world):
     world.start()
     world.leader().cli("topics", "alter", "t", "--compact")

@@ -49,7 +49,7 @@ def properties(message):
 def show(message, **fields):
     value = message.text.rstrip(".")
     emit(event="message", value=value, size=len(message.value), partition=message.partition, sequence=message.sequence,
-         replayed=message.is_replayed, **properties(message), **fields)
+         replayed=message.is_replayed, tombstone=is_tombstone(message), **properties(message), **fields)
     return value
 
 
@@ -72,6 +72,10 @@ def position(origin, value=0, partition=None):
     if origin in ("earliest", "latest"):
         return {"start": origin, "partition": partition}
     return {origin: value / 1000 if origin == "time" else value, "partition": partition}
+
+
+def is_tombstone(message):
+    return getattr(message, "is_tombstone", False)  # this driver also runs released libraries
 
 
 def decoded(headers):
@@ -155,12 +159,13 @@ class BlockingDriver(Administration):
         self.options = client_options(**options)
         self.client = mortarmq.Client(**self.options)
 
-    def publish(self, topic, values, key="", size=0, threads=0, headers=None):
+    def publish(self, topic, values, key="", size=0, threads=0, headers=None, **options):
         with concurrent.futures.ThreadPoolExecutor(threads or 1) as pool:
             start = functools.partial(pool.submit, self.client.publish) if threads else self.client.publish_async
             for value in values:
                 with reporting_refusal(value):
-                    start(topic, value.ljust(size, "."), key, headers=decoded(headers)).add_done_callback(functools.partial(report, value))
+                    start(topic, value.ljust(size, "."), key, headers=decoded(headers), **options).add_done_callback(
+                        functools.partial(report, value))
 
     def flush(self):
         self.client.flush()
@@ -185,7 +190,7 @@ class BlockingDriver(Administration):
                 client.publish_async("results", str(number))
             client.close()
             die()
-        if value == "reject" and not message.is_replayed:
+        if (value == "reject" or is_tombstone(message)) and not message.is_replayed:
             consumer.nack(message, "reject")
             return None
         return value
@@ -232,16 +237,16 @@ class AsyncDriver(Administration):
         self.options = client_options(**options)
         self.client = mortarmq.AsyncClient(**self.options)
 
-    async def publish(self, topic, values, key="", size=0, threads=0, headers=None):
+    async def publish(self, topic, values, key="", size=0, threads=0, headers=None, **options):
         async def publish_each(share):
             for value in share:
-                receipt = await self.client.publish(topic, value.ljust(size, "."), key, headers=decoded(headers))
+                receipt = await self.client.publish(topic, value.ljust(size, "."), key, headers=decoded(headers), **options)
                 emit(event="published", value=value, **receipt._asdict())
 
         await asyncio.gather(*(publish_each(values[first::threads]) for first in range(threads)))
         for value in [] if threads else values:
             with reporting_refusal(value):
-                future = await self.client.publish_async(topic, value.ljust(size, "."), key, headers=decoded(headers))
+                future = await self.client.publish_async(topic, value.ljust(size, "."), key, headers=decoded(headers), **options)
                 future.add_done_callback(functools.partial(report, value))
 
     async def flush(self):
@@ -267,7 +272,7 @@ class AsyncDriver(Administration):
                 await client.publish_async("results", str(number))
             await client.close()
             die()
-        if value == "reject" and not message.is_replayed:
+        if (value == "reject" or is_tombstone(message)) and not message.is_replayed:
             await consumer.nack(message, "reject")
             return None
         return value

@@ -38,6 +38,7 @@ struct KafkaFetched {
     std::vector<kafka_wire::Batch> batches = {};  // without their records
     std::int64_t start_offset = -1;
     bool reads_committed = false;
+    MonoTime sent_at = {};
     std::set<std::int64_t> dropped = {};  // offsets that the client then takes for aborted
 };
 

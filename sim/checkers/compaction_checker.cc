@@ -26,6 +26,24 @@ class CompactionSound final : public KafkaChecker {
             note_sent(record.digest());
     }
 
+    void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
+        for (const kafka_wire::Record& record : fetched.records)
+            judge_read(fetched.log, static_cast<std::uint64_t>(record.offset) + 1, fetched.sent_at);
+    }
+    void on_query(const Query& query) override {
+        const auto* read = std::get_if<wire::Read>(&query.request);
+        if (read != nullptr && !read->peek_bytes && !removed_at_.empty())
+            reads_sent_[query.id] = clock_.now();
+    }
+    void on_query_ok(const Query& query, ByteSpan result) override {
+        const auto sent = reads_sent_.extract(query.id);
+        if (sent.empty()) return;
+        const TopicId topic_id = std::get<wire::Read>(query.request).topic_id;
+        const wire::ReadResult decoded = wire::decode_read_result_with_gaps(result).value();
+        for (const wire::StoredMessage& message : decoded.messages)
+            judge_read({topic_id, message.partition}, message.sequence.value, sent.mapped());
+    }
+
     void on_topic_settings(TopicId topic_id, const TopicSettings& settings, TopicId) override {
         const auto setting = [&settings](const char* name, const char* by_default) {
             const auto found = settings.find(name);
@@ -146,8 +164,17 @@ class CompactionSound final : public KafkaChecker {
             judge_removal(log, message, of_key);
             of_key.erase(at->first);
             history_.note_compacted_away(log, at->first);
+            removed_at_[{log, at->first}] = clock_.now();
             at = table.kept.erase(at);
         }
+    }
+
+    // A deposed leader that still believes in its lease shows an older state.
+    void judge_read(PartitionKey log, std::uint64_t sequence, MonoTime sent_at) {
+        const auto removed = removed_at_.find({log, sequence});
+        if (removed == removed_at_.end() || !world_.clocks_keep_margin) return;
+        expect(sent_at <= removed->second, "a removed message is not read again", log, sequence,
+               "was removed before the request");
     }
 
     void judge_survivor(Table& table, const SeenRecord& survivor) {
@@ -227,6 +254,8 @@ class CompactionSound final : public KafkaChecker {
     std::map<TopicId, std::vector<Rules>> rules_;
     std::map<PartitionKey, Table> tables_;                    // by companion
     std::unordered_map<std::uint64_t, MonoTime> first_sent_;  // by digest
+    std::map<std::pair<PartitionKey, std::uint64_t>, MonoTime> removed_at_;
+    std::map<std::uint64_t, MonoTime> reads_sent_;  // by query
 };
 
 }  // namespace

@@ -355,7 +355,7 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
         }
     }
     return {offsets, pending.version, request.bytes_max,
-            request.isolation_level == kafka_wire::READ_COMMITTED};
+            request.isolation_level == kafka_wire::READ_COMMITTED, now_()};
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -439,7 +439,8 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
                                  {},
                                  std::move(*batches),
                                  result.start_offset,
-                                 sent.reads_committed};
+                                 sent.reads_committed,
+                                 sent.sent_at};
             if (!take_records(fetched, result.aborted)) return false;
             const Sequence last(static_cast<std::uint64_t>(result.high_watermark));
             tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });

@@ -50,6 +50,7 @@ class KafkaTap {
         int version = 0;
         std::int32_t bytes_max = 0;
         bool reads_committed = false;
+        MonoTime sent_at;
     };
     struct SentBatch {
         std::string topic;

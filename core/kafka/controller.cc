@@ -18,12 +18,12 @@ Error leader_silent() {
 
 // Only a TopicCreation has a receipt.
 Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& metadata,
-                               const ControllerCall& call) {
+                               const ControllerCall& call, std::uint16_t default_count) {
     TopicAdmin& topics = term.serving.topics;
     if (const auto* creation = std::get_if<TopicCreation>(&call))
         return topics.create(fiber, *creation);
     if (const auto* used = std::get_if<CreateByUse>(&call)) {
-        const Result<TopicReceipt> created = topics.create(fiber, {used->topic});
+        const Result<TopicReceipt> created = topics.create(fiber, {used->topic, default_count});
         if (!created.ok() && !created.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) return created.error();
     } else if (const auto* set = std::get_if<SetRetention>(&call)) {
         const Topic* topic = metadata.catalog().find_topic(set->topic);
@@ -47,9 +47,11 @@ Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& meta
 
 }  // namespace
 
-Controller::Controller(const NodeParts& node, NodeId self, const Terms& terms, Brokers& brokers)
+Controller::Controller(const NodeParts& node, const Config& config, const Terms& terms,
+                       Brokers& brokers)
     : node_(node),
-      self_(self),
+      self_(config.node_id),
+      default_partition_count_(kafka_partition_count(config)),
       terms_(terms),
       brokers_(brokers),
       next_call_id_(node.env.rng.stream("kafka.calls").next()),
@@ -111,7 +113,8 @@ Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& cal
     if (std::holds_alternative<ReportLogEnd>(call))
         return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
-    const TopicReceipt topic = MORTAR_TRY(carry_out(fiber, *term, node_.metadata, call));
+    const TopicReceipt topic =
+        MORTAR_TRY(carry_out(fiber, *term, node_.metadata, call, default_partition_count_));
     CallOutcome outcome{node_.metadata.catalog().last_mutation(), {self_}, topic};
     for (const FollowerStatus& follower : node_.replica.status().followers) {
         if (follower.is_in_sync) outcome.in_sync.push_back(follower.node_id);

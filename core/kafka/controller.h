@@ -9,12 +9,13 @@
 #include "core/kafka/brokers.h"
 #include "core/kafka/controller_calls.h"
 #include "core/kafka/term.h"
+#include "core/node/config.h"
 
 namespace mortar::kafka {
 
 class Controller {
   public:
-    Controller(const NodeParts& node, NodeId self, const Terms& terms, Brokers& brokers);
+    Controller(const NodeParts& node, const Config& config, const Terms& terms, Brokers& brokers);
 
     // Afterwards the catalog holds all that was committed before the call. Returns the nodes that are in sync, the leader first.
     // It waits for an election, because some clients retry only three times, and kcat exits when every node has refused it.
@@ -42,6 +43,7 @@ class Controller {
 
     NodeParts node_;
     NodeId self_;
+    std::uint16_t default_partition_count_;
     const Terms& terms_;
     Brokers& brokers_;
     std::uint64_t

@@ -16,7 +16,7 @@ struct Node : NodeParts {
           config(settings),
           brokers(live_brokers),
           terms(parts, options),
-          controller(parts, config.node_id, terms, live_brokers),
+          controller(parts, config, terms, live_brokers),
           request_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
           response_memory(std::make_shared<Quota>(options.groups.bytes_max)),
           codec_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),

@@ -36,7 +36,7 @@ Status check_replicas(const std::vector<std::int32_t>& nodes, const Config& conf
 // Every node holds every partition, so a smaller replication factor is exceeded, and an assignment only counts partitions.
 Status check_shape(const NewTopic& topic, const Config& config, std::uint16_t& partition_count) {
     std::int64_t count =
-        topic.partition_count == -1 ? config.partition_default_count : topic.partition_count;
+        topic.partition_count == -1 ? kafka_partition_count(config) : topic.partition_count;
     if (!topic.assignments.empty()) {
         if (topic.partition_count != -1 || topic.replication_factor != -1)
             return {Code::INVALID_REQUEST,

@@ -88,7 +88,7 @@ std::vector<DescribedConfig> broker_settings(const Config& config) {
     add_number("group.max.session.timeout.ms", SESSION_TIMEOUT_MAX.to_ms());
     add_number("group.max.size", config.group_members_max);
     add_number("group.min.session.timeout.ms", SESSION_TIMEOUT_MIN.to_ms());
-    add_number("num.partitions", config.partition_default_count);
+    add_number("num.partitions", kafka_partition_count(config));
     for (const auto& [of_topic, of_broker] : BROKER_SYNONYMS) {
         const SettingDefinition& setting = *find_setting(of_topic);
         add(of_broker, default_of(setting, config), config_type_of(setting));

@@ -47,16 +47,20 @@ Error wrong_type(std::string_view key, const JsonValue& value, std::string_view 
     return refused(key, value, "is " + std::string(json_kind_name(value.kind)), allowed);
 }
 
+bool is_duration(std::string_view key) {
+    return key.ends_with("_ms") || key.ends_with("_ms_max");
+}
+
 bool has_unit(std::string_view key) {
-    return key.ends_with("_ms") || key.ends_with("_bytes");
+    return is_duration(key) || key.ends_with("_bytes");
 }
 
 Result<std::uint64_t> take_number(std::string_view key, const JsonValue& value,
                                   std::string_view allowed, std::uint64_t low, std::uint64_t high) {
     std::uint64_t number = value.number;
     if (value.is(Kind::STRING) && has_unit(key)) {
-        const Result<std::uint64_t> parsed = key.ends_with("_ms") ? parse_duration_ms(value.text, 1)
-                                                                  : parse_size_bytes(value.text, 1);
+        const Result<std::uint64_t> parsed =
+            is_duration(key) ? parse_duration_ms(value.text, 1) : parse_size_bytes(value.text, 1);
         if (!parsed.ok()) return invalid(std::string(key) + ": " + parsed.error().detail);
         number = *parsed;
     } else if (!value.is(Kind::UNSIGNED)) {
@@ -600,6 +604,11 @@ constexpr Key KEYS[] = {
         print_kafka_listeners, KAFKA_LISTENERS_SCHEMA, false),
     flag_key<&Config::kafka_auto_create_topics>(
         "kafka_auto_create_topics", "Kafka clients create a topic by using it, true or false"),
+    number_key<&Config::kafka_default_partitions>(
+        "kafka_default_partitions",
+        "partitions of a topic that a Kafka client creates without a count, 1..1024, or 0 for "
+        "partition_default_count",
+        "0..1024", 0, 1024),
     number_key<&Config::kafka_offsets_retention_minutes>(
         "kafka_offsets_retention_minutes",
         "an unused Kafka group is deleted after this time, 1..5256000, or 0 for never",

@@ -59,6 +59,7 @@ struct Config {
     std::string advertise_kafka;  // empty = derived
     std::vector<KafkaListenerConfig> kafka_listeners;
     bool kafka_auto_create_topics = true;
+    std::uint16_t kafka_default_partitions = 0;         // see kafka_partition_count
     std::uint32_t kafka_offsets_retention_minutes = 0;  // 0 = for ever
     std::uint32_t kafka_initial_rebalance_delay_ms = 3000;
     std::uint32_t kafka_consumer_session_timeout_ms = 45'000;
@@ -85,6 +86,12 @@ struct Config {
     bool allows_anonymous = false;         // no key: only the command line can turn tokens off
     bool operator==(const Config&) const = default;
 };
+
+// Kafka's num.partitions.
+inline std::uint16_t kafka_partition_count(const Config& config) {
+    return config.kafka_default_partitions != 0 ? config.kafka_default_partitions
+                                                : config.partition_default_count;
+}
 
 // A value from outside the file: plain text, with commas between the items of a list, or a JSON array.
 struct ConfigOverride {

@@ -120,6 +120,12 @@ class Topics(ConfluentCase):
             self.assertEqual(cluster.cli("consume", topic), "v\n")
             self.assertEqual(cluster.cli("topics", "describe", topic).count("\n"), 2)
 
+    def test_kafka_clients_can_have_their_own_default_partition_count(self):
+        cluster = self.start(kafka_default_partitions=1)
+        self.produce("by-use", [{"value": b"v"}])
+        cluster.cli("topics", "create", "native")
+        self.assertEqual([cluster.cli("topics", "describe", topic).count("\n") for topic in ("by-use", "native")], [1, 4])
+
     def test_a_follower_names_all_brokers_and_the_leader(self):
         cluster = self.start(3)
         cluster.create_topic("t", 2)

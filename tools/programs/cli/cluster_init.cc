@@ -65,6 +65,7 @@ std::string node_configuration(const ClusterHosts& hosts, std::size_t index, boo
     if (serves_kafka) {
         config["listen_kafka"] = own.listen_address(NodePort::KAFKA);
         config["advertise_kafka"] = own.address(NodePort::KAFKA);
+        config["kafka_default_partitions"] = 1;
     }
     return config.dump(2) + "\n";
 }

@@ -124,6 +124,7 @@ Result<MutationBody> MirrorAdmin::declaration(const wire::DeclareMirror& request
     if (source != request.source)
         return make_error(ErrorCode::TOPIC_EXISTS_MISMATCH,
                           "the topic mirrors another cluster: " + source);
+    if (request.topic_id == TopicId(0)) return nothing_to_change();
     std::ranges::copy_if(topic->settings, std::inserter(settings, settings.end()),
                          is_mirror_setting);
     if (settings == topic->settings) return nothing_to_change();

@@ -51,7 +51,7 @@ struct DescribeMirror {
 // Creates the mirror, or brings its partition count and settings up to date. Returns a MirrorState.
 struct DeclareMirror {
     std::string topic;
-    TopicId topic_id;    // 0 unless the mirror must exist, with that id
+    TopicId topic_id;    // of the mirror to change; 0 to create it, or else to keep its settings
     std::string source;  // identifies the other cluster
     std::uint16_t partition_count = 0;
     TopicSettings settings = {};

@@ -27,6 +27,7 @@
 #include "core/session/query.h"
 #include "core/wire/admin_ops.h"
 #include "core/wire/headers.h"
+#include "core/wire/import_ops.h"
 #include "core/wire/messages.h"
 #include "sim/base/corruptions.h"
 #include "sim/image/durable_logs.h"
@@ -129,10 +130,11 @@ struct Query {
     QueryRequest request;
 };
 
-// A DECLARE, TOKEN or BACKUP.
+// A DECLARE, TOKEN, BACKUP or IMPORT.
 struct AdminRequest {
     std::uint64_t id = 0;  // rises in the order of sending
-    std::variant<DeclareRequest, wire::TokenRequest, wire::BackupRequest> request;
+    std::variant<DeclareRequest, wire::TokenRequest, wire::BackupRequest, wire::ImportRequest>
+        request;
     ConnId conn = 0;
 
     // Null unless it alters or purges a topic, or describes its policy or raises the format.

@@ -109,6 +109,7 @@ const std::vector<CheckerInfo>& checker_list() {
         {111, "durable-switch", "a source is given up only after its replacement is on a majority"},
         {112, "compacted-table",
          "a scan folds to the acknowledged table, and an idle topic shrinks to its live messages"},
+        {120, "imports", "a mirror holds its source's records at their offsets, and nothing else"},
     };
     return CHECKERS;
 }

@@ -23,6 +23,10 @@ inline FormatPlan format_plan(const Params& params) {
     return PLANS.at(params["format"] - 1);
 }
 
+inline bool has_imports(const Params& params) {
+    return params["imports"] != 0 && format_plan(params).first >= 4;
+}
+
 inline bool has_long_ids(const Params& params) {
     return params["long_ids"] != 0 && format_plan(params).first >= 3;
 }

@@ -160,6 +160,8 @@ std::vector<Row> load_rows() {
          1, one_of({0, 0, 1})},
         {LOAD, "growth", "", "1 = partitions are added to a topic in use; needs format 3", 0, 1,
          one_of({0, 0, 0, 0, 0, 1})},
+        {LOAD, "imports", "", "1 = a topic is migrated from another cluster; needs format 4", 0, 1,
+         one_of({0, 0, 0, 0, 0, 1})},
         {LOAD, "backups", "", "1 = backups are taken while the faults last", 0, 1,
          one_of({0, 0, 1})},
         {LOAD, "compaction", "",
@@ -368,6 +370,7 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 6) pins.try_emplace("growth", 0);
     if (version->second <= 6) pins.try_emplace("long_ids", 0);
     if (version->second <= 7) pins.try_emplace("compaction", 0);
+    if (version->second <= 7) pins.try_emplace("imports", 0);
     if (version->second <= 7) pins.try_emplace("saturation", 0);
     if (version->second <= 7) pins.try_emplace("kafka_model", 0);
     if (version->second <= 7) pins.try_emplace("transactions", 0);
@@ -399,7 +402,7 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
         fixed.try_emplace("kafka", 1);
     const std::uint64_t newest_format =
         earlier_draw(pins, "format") != nullptr ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4;
-    for (const char* name : {"compaction", "kafka", "long_ids", "transactions"}) {
+    for (const char* name : {"compaction", "imports", "kafka", "long_ids", "transactions"}) {
         if (const auto pin = pins.find(name); pin != pins.end() && pin->second != 0)
             fixed.try_emplace("format", newest_format);
     }

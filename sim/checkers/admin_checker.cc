@@ -227,6 +227,14 @@ class AdminDurable final : public Checker {
                "the end of a backup");
     }
 
+    void judge_effect(const Catalog& catalog, std::uint64_t, const wire::ImportRequest& request,
+                      ByteSpan) {
+        const auto* promotion = std::get_if<wire::PromoteMirror>(&request);
+        if (promotion == nullptr) return;
+        const Topic* topic = catalog.find_topic(promotion->topic_id);
+        expect(catalog, topic == nullptr || !topic->cleanup.is_mirror, "a promotion");
+    }
+
     void expect(const Catalog& catalog, bool is_applied, const std::string& what) {
         judge(is_applied, "an administrative request gets OK only after it has taken effect",
               [&] { return Seen{what + " is not in the catalog"}; });

@@ -138,6 +138,7 @@ bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
 
 void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey key,
                                          Sequence through) {
+    if (world_.imported.contains(key.topic_id)) return;  // checker 120 knows their ages
     // The coordinator trims it behind its snapshots, and checker 73 notices if it loses an offset.
     if (topic == KAFKA_OFFSETS_TOPIC) return;
     if (topic.starts_with(COMPANION_NAME_START)) return;  // checker 110 judges its trims

@@ -174,7 +174,9 @@ ByteVector encode_batch(const Batch& batch) {
     ByteWriter body(checked);
     body.u16(static_cast<std::uint16_t>(static_cast<int>(batch.codec) |
                                         (batch.is_transactional ? TRANSACTIONAL_BIT : 0)));
-    body.u32(static_cast<std::uint32_t>(batch.records.size() - 1));
+    body.u32(static_cast<std::uint32_t>(batch.keeps_offsets
+                                            ? batch.records.back().offset - first.offset
+                                            : std::ssize(batch.records) - 1));
     body.u64(static_cast<std::uint64_t>(first.timestamp_unix_ms));
     body.u64(static_cast<std::uint64_t>(
         batch.flaw == Flaw::NO_LATEST_TIME ? -1 : latest->timestamp_unix_ms));
@@ -186,6 +188,7 @@ ByteVector encode_batch(const Batch& batch) {
     ByteWriter records(plain);
     std::int64_t index = 0;
     for (const Record& record : batch.records) {
+        if (batch.keeps_offsets) index = record.offset - first.offset;
         const ByteVector encoded =
             record_body(record, record.timestamp_unix_ms - first.timestamp_unix_ms,
                         batch.flaw == Flaw::NO_OFFSETS ? 0 : index++);

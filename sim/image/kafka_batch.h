@@ -42,6 +42,7 @@ struct Batch {
     Codec codec = Codec::NONE;
     Flaw flaw = Flaw::NONE;  // for encode_batch
     bool is_transactional = false;
+    bool keeps_offsets = false;  // for encode_batch: the records may skip offsets
 
     // These are only of a decoded batch.
     std::int32_t leader_epoch = -1;

@@ -225,6 +225,8 @@ void Tap::client_admin(ConnId id, ByteSpan payload, wire::TopicIds topic_ids, Re
         if (const auto sent = wire::decode_token_request(payload); sent.ok()) take(*sent);
     } else if (request.op == wire::Op::BACKUP) {
         if (const auto sent = wire::decode_backup_request(payload); sent.ok()) take(*sent);
+    } else if (request.op == wire::Op::IMPORT) {
+        if (const auto sent = wire::decode_import_request(payload); sent.ok()) take(*sent);
     }
 }
 

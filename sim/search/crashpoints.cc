@@ -38,6 +38,7 @@ RunOptions scenario(const CrashpointOptions& asked) {
         {"jobs", 0},
         {"queries", 0},
         {"growth", 0},
+        {"imports", 0},
         {"long_ids", 0},
         {"deadlines", 0},
         {"compaction", 0},

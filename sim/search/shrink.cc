@@ -48,6 +48,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"kafka_model", {0}},
         {"drill", {0}},
         {"growth", {0}},
+        {"imports", {0}},
         {"long_ids", {0}},
         {"tokens", {0}},
         {"backups", {0}},

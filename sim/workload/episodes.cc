@@ -16,6 +16,7 @@ Episodes::Episodes(RunState& state) {
     if (has_large_group(params)) episodes_.push_back(make_standby_episode(state));
     if (params["growth"] != 0 && Features(format_plan(params).first).added_partitions)
         episodes_.push_back(make_growth_episode(state));
+    if (has_imports(params)) episodes_.push_back(make_import_episode(state));
     if (params["tokens"] != 0 && format_plan(params).has_format_2_throughout())
         episodes_.push_back(make_rights_episode(state));
     if (params["retention_rounds"] != 0 && format_plan(params).has_format_2_throughout())

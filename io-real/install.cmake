@@ -18,7 +18,7 @@ write_basic_package_version_file(${CMAKE_BINARY_DIR}/mortarmqConfigVersion.cmake
 install(FILES ${CMAKE_BINARY_DIR}/mortarmqConfig.cmake ${CMAKE_BINARY_DIR}/mortarmqConfigVersion.cmake
   DESTINATION ${MORTAR_PACKAGE_DIR} COMPONENT library)
 
-foreach(program mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mqtt_pub mqtt_sub mqtt-bridge)
+foreach(program mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mortarmq-migrate mqtt_pub mqtt_sub mqtt-bridge)
   if(TARGET ${program})
     install(TARGETS ${program} RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT programs)
   endif()

@@ -55,6 +55,12 @@ mortar_compile_in_batches(mortarmq 2)
 mortar_optimize_lightly(mortar_cli)
 mortar_precompile_headers(mortar_tools_common mortar_io_real)
 
+pkg_check_modules(RDKAFKA REQUIRED IMPORTED_TARGET rdkafka>=2.0)
+file(GLOB MIGRATE_SOURCES CONFIGURE_DEPENDS tools/programs/migrate/*.cc)
+mortar_program(mortarmq-migrate ${MIGRATE_SOURCES})
+target_link_libraries(mortarmq-migrate PRIVATE mortar_cli mortar_command_line PkgConfig::RDKAFKA OpenSSL::Crypto)
+mortar_compile_in_batches(mortarmq-migrate 20)
+
 mortar_library(mortar_bench tools/programs/bench)
 target_link_libraries(mortar_bench PUBLIC mortar_core mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
 # Each benchmark has its own constants under the same names.
@@ -105,6 +111,7 @@ mortar_manual(mortarmqd 8 "the MortarMQ message broker")
 mortar_manual(mortarmq 1 "command line of the MortarMQ message broker")
 mortar_manual(mortarmq-hash-token 1 "makes client tokens of MortarMQ, and their digests")
 mortar_manual(mortarmq-dump 1 "prints the files of MortarMQ as text, checksums verified")
+mortar_manual(mortarmq-migrate 1 "moves topics and group offsets from Apache Kafka to MortarMQ")
 mortar_manual(mortarmq-bench 1 "load generator and latency report of MortarMQ")
 mortar_manual(sim 1 "fault-injecting simulator of MortarMQ, also for your own handlers and clients")
 mortar_manual(mqtt_pub 1 "publishes to an MQTT broker")
@@ -118,4 +125,4 @@ add_custom_target(program_files ALL DEPENDS ${program_files})
 
 # What people use; tests are built besides.
 add_custom_target(programs DEPENDS mortarmqd mortarmq sim mortarmq-dump mortarmq-hash-token mortarmq-bench mqtt_pub mqtt_sub
-  mqtt-bridge realsim program_files)
+  mqtt-bridge mortarmq-migrate realsim program_files)

@@ -43,7 +43,7 @@ add_test(NAME process.dump_batches COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_D
 set_tests_properties(process.dump_directory process.dump_batches PROPERTIES TIMEOUT 300)
 
 # Those of the contract that are built.
-foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortarmq-dump mqtt_pub mqtt_sub mqtt-bridge)
+foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortarmq-dump mortarmq-migrate mqtt_pub mqtt_sub mqtt-bridge)
   if(TARGET ${program})
     list(APPEND CONTRACT_PROGRAMS $<TARGET_FILE:${program}>)
   endif()

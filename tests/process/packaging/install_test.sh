@@ -11,7 +11,7 @@ status=0
 cmake --install "$1" --prefix "$work" --component programs >"$work/log" 2>&1 || { cat "$work/log"; exit 1; }
 
 programs=$(ls "$work/bin")
-for program in mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mqtt_pub mqtt_sub mqtt-bridge sim; do
+for program in mortarmqd mortarmq mortarmq-hash-token mortarmq-dump mortarmq-bench mortarmq-migrate mqtt_pub mqtt_sub mqtt-bridge sim; do
     grep -qx "$program" <<<"$programs" || fail "$program is not installed"
 done
 for program in $programs; do

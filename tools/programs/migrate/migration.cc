@@ -1,0 +1,273 @@
+#include "tools/programs/migrate/migration.h"
+
+#include <fmt/format.h>
+#include <fnmatch.h>
+
+#include <algorithm>
+
+#include "core/kafka/topic_names.h"
+#include "core/service/setting_definitions.h"
+#include "tools/programs/cli/text.h"
+
+namespace mortar::migrate {
+namespace {
+
+// With the longest metadata, they fit in one commit.
+constexpr std::size_t OFFSETS_PER_COMMIT = 1024;
+
+bool matches_pattern(const std::string& pattern, const std::string& name) {
+    return fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+}
+
+// The cluster has refused something about this topic, and would again.
+bool concerns_one_topic(const Error& error) {
+    using enum ErrorCode;
+    return std::ranges::count(std::array{INVALID_TOPIC, UNKNOWN_TOPIC, TOPIC_EXISTS_MISMATCH,
+                                         NOT_AUTHORIZED, QUOTA_EXCEEDED, DIVERGENT_COMMITTED},
+                              error.code) > 0;
+}
+
+// Empty if the offsets fit.
+std::string find_conflict(const TopicPair& topic, const std::string& cluster_id) {
+    const wire::MirrorState& mirror = topic.mirror();
+    if (mirror.source.empty())
+        return "a topic of that name exists here, and is not a mirror: delete it, or use --exclude";
+    if (mirror.source != cluster_id)
+        return fmt::format("it was copied from cluster {}, and the source is {}", mirror.source,
+                           cluster_id);
+    if (!mirror.is_mirror) return "";
+    if (!mirror.fault.empty()) return mirror.fault;
+    if (topic.partitions.size() < mirror.ends.size())
+        return "it has fewer partitions than its copy, so it was re-created";
+    for (std::uint16_t i = 0; i < topic.shared_count(); ++i) {
+        if (topic.partitions[i].end < mirror.ends[i])
+            return fmt::format(
+                "partition {} ends at offset {}, and its copy at {}: the source was truncated or "
+                "re-created",
+                i, topic.partitions[i].end, mirror.ends[i]);
+    }
+    return "";
+}
+
+const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name) {
+    const auto found = std::ranges::lower_bound(topics, name, {}, &TopicPair::name);
+    return found != topics.end() && found->name == name ? &*found : nullptr;
+}
+
+Result<void> add_orphans(Target& target, std::vector<SourceTopic>& topics) {
+    const std::vector<std::string> mirrors = MORTAR_TRY(list_mirrors(target));
+    const std::size_t count = topics.size();
+    for (const std::string& name : mirrors) {
+        if (!std::ranges::binary_search(std::span(topics).first(count), name, {},
+                                        &SourceTopic::name))
+            topics.push_back({.name = name,
+                              .problem = "it was deleted at the source, or may not be seen there"});
+    }
+    std::ranges::sort(topics, {}, &SourceTopic::name);
+    return {};
+}
+
+}  // namespace
+
+std::uint64_t now_unix_ms() {
+    return static_cast<std::uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
+                                      std::chrono::milliseconds(1));
+}
+
+void print_result(std::string_view line) {
+    std::puts(cli::displayable(line).c_str());
+    std::fflush(stdout);
+}
+
+void print_note(std::string_view line) {
+    cli::print_stderr("mortarmq-migrate: {}\n", cli::displayable(line));
+}
+
+bool Options::selects(const std::string& topic) const {
+    const auto matches = [&topic](const std::string& pattern) {
+        return matches_pattern(pattern, topic);
+    };
+    return (topics.empty() || std::ranges::any_of(topics, matches)) &&
+           std::ranges::none_of(excluded, matches);
+}
+
+Result<void> Options::check_patterns(const std::vector<std::string>& names) const {
+    for (const std::string& pattern : topics) {
+        if (std::ranges::none_of(names, std::bind_front(matches_pattern, pattern)))
+            return make_error(
+                ErrorCode::INVALID_ARGUMENT,
+                fmt::format("--topic {} matches no topic; * stands for any text", pattern));
+    }
+    return {};
+}
+
+kafka::Compression Options::codec_for(kafka::Compression of_source) const {
+    if (compression.empty()) return of_source;
+    const auto& names = kafka::COMPRESSION_NAMES;
+    return static_cast<kafka::Compression>(std::ranges::find(names, compression) - names.begin());
+}
+
+CopiedSettings copied_settings(const SourceTopic& topic) {
+    CopiedSettings copied;
+    for (const auto& [name, value, is_own] : topic.settings) {
+        const SettingDefinition* setting = find_setting(name);
+        const bool matters = is_own || (setting != nullptr && !setting->effect.empty() &&
+                                        setting->default_value.value_or(value) != value);
+        // These name brokers of the source.
+        if (!matters || name.ends_with(".throttled.replicas")) continue;
+        if (setting == nullptr) {
+            copied.dropped.push_back(name + " is unknown here");
+        } else if (const Result<std::string> valid = canonical_value(*setting, value); valid.ok()) {
+            copied.kept[name] = *valid;
+        } else {
+            copied.dropped.push_back(valid.error().detail);
+        }
+    }
+    return copied;
+}
+
+std::uint16_t TopicPair::shared_count() const {
+    return static_cast<std::uint16_t>(here ? std::min(partitions.size(), here->ends.size()) : 0);
+}
+
+std::string TopicPair::find_missing() const {
+    if (!here) return "it is missing here: run copy";
+    if (partitions.size() != here->ends.size())
+        return fmt::format("it has {} partitions at the source, and {} here", partitions.size(),
+                           here->ends.size());
+    for (std::size_t i = 0; i < partitions.size(); ++i) {
+        if (here->ends[i] < partitions[i].stable_end)
+            return fmt::format("partition {}: offsets {} to {} are missing here", i, here->ends[i],
+                               partitions[i].stable_end - 1);
+    }
+    return "";
+}
+
+Result<std::vector<std::string>> list_mirrors(Target& target) {
+    const ByteVector result = MORTAR_TRY(target.ask(wire::ListMirrors{}));
+    std::vector<std::string> names = MORTAR_TRY(wire::decode_mirror_list(result)).topics;
+    for (std::string& name : names)
+        name = kafka::kafka_topic_name(name).value_or(name);
+    return names;
+}
+
+std::size_t print_problems(const std::vector<TopicPair>& topics) {
+    std::size_t count = 0;
+    for (const TopicPair& topic : topics) {
+        if (topic.problem.empty()) continue;
+        print_result(fmt::format("topic {}: {}", topic.name, topic.problem));
+        ++count;
+    }
+    return count;
+}
+
+Result<std::vector<TopicPair>> Migration::survey(bool asks_target) const {
+    std::vector<SourceTopic> topics = MORTAR_TRY(source.list_topics());
+    if (asks_target) MORTAR_TRY(add_orphans(target, topics));
+    std::vector<std::string> names;
+    std::ranges::transform(topics, std::back_inserter(names), &SourceTopic::name);
+    MORTAR_TRY(options.check_patterns(names));
+    std::erase_if(topics,
+                  [this](const SourceTopic& topic) { return !options.selects(topic.name); });
+    // The mirrors come first: a running copy could otherwise take them beyond the source's ends as known here.
+    std::vector<std::optional<wire::MirrorState>> mirrors(topics.size());
+    for (std::size_t i = 0; asks_target && i < topics.size(); ++i) {
+        Result<std::optional<wire::MirrorState>> mirror = target.describe(topics[i].name);
+        if (!mirror.ok() && concerns_one_topic(mirror.error())) {
+            topics[i].problem = mirror.error().to_string();
+        } else {
+            mirrors[i] = MORTAR_TRY(std::move(mirror));
+        }
+    }
+    MORTAR_TRY(source.fill_settings(topics));
+    MORTAR_TRY(source.fill_offsets(topics));
+    std::vector<TopicPair> pairs;
+    for (std::size_t i = 0; i < topics.size(); ++i) {
+        TopicPair pair{std::move(topics[i]), std::move(mirrors[i])};
+        if (pair.here && pair.problem.empty())
+            pair.problem = find_conflict(pair, source.cluster_id());
+        // The mirror of another cluster, which a second migration is filling.
+        const bool is_foreign = pair.here && pair.partitions.empty() && pair.here->is_mirror &&
+                                pair.here->source != source.cluster_id();
+        if (!is_foreign || !options.topics.empty()) pairs.push_back(std::move(pair));
+    }
+    return pairs;
+}
+
+Result<void> Migration::declare(TopicPair& topic) const {
+    const wire::DeclareMirror request{
+        kafka::native_topic_name(topic.name).value_or(""),
+        topic.here ? topic.here->topic_id : TopicId(0), source.cluster_id(),
+        static_cast<std::uint16_t>(topic.partitions.size()), copied_settings(topic).kept};
+    if (settings_bytes(request.settings) > TOPIC_SETTINGS_BYTES_MAX) {
+        topic.problem = "its settings take more than 4 KiB";
+        return {};
+    }
+    const Result<ByteVector> declared = target.ask(request);
+    if (declared.ok()) {
+        topic.here = MORTAR_TRY(wire::decode_mirror_state(*declared));
+    } else if (concerns_one_topic(declared.error())) {
+        topic.problem = declared.error().to_string();
+    } else {
+        return declared.error();
+    }
+    return {};
+}
+
+Result<void> Migration::trim(const TopicPair& topic) const {
+    const wire::MirrorState& mirror = topic.mirror();
+    wire::TrimMirror request{mirror.topic_id, mirror.starts};
+    for (std::uint16_t i = 0; i < topic.shared_count(); ++i) {
+        // If the source is ahead of the copy, the topic may be about to stop, and then keeps all that it has.
+        if (topic.partitions[i].start <= mirror.ends[i])
+            request.starts[i] = std::max(topic.partitions[i].start, mirror.starts[i]);
+    }
+    if (request.starts != mirror.starts) MORTAR_TRY(target.ask(request));
+    return {};
+}
+
+Result<void> Migration::stop(TopicPair& topic, const std::string& difference) const {
+    topic.problem = difference;
+    if (topic.mirror().is_mirror)
+        MORTAR_TRY(target.ask(wire::StopMirror{topic.mirror().topic_id,
+                                               difference.substr(0, wire::MIRROR_TEXT_BYTES_MAX)}));
+    return {};
+}
+
+Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPair>& topics) const {
+    std::vector<SourceGroup> groups = MORTAR_TRY(source.list_groups());
+    for (SourceGroup& group : groups) {
+        std::erase_if(group.offsets, [&topics](const auto& each) {
+            const TopicPair* topic = find_pair(topics, each.first.first);
+            return topic == nullptr || !topic->is_healthy_mirror() ||
+                   each.first.second >= topic->shared_count();
+        });
+        for (auto& [key, committed] : group.offsets)
+            committed.offset =
+                std::min(committed.offset, find_pair(topics, key.first)->mirror().ends[key.second]);
+    }
+    std::erase_if(groups, [](const SourceGroup& group) { return group.offsets.empty(); });
+    return groups;
+}
+
+Result<void> Migration::commit(const SourceGroup& group, const std::vector<TopicPair>& topics,
+                               bool may_rewind) const {
+    for (auto next = group.offsets.begin(); next != group.offsets.end();) {
+        wire::CommitMirrorOffsets request{group.name, may_rewind};
+        for (; next != group.offsets.end() && request.offsets.size() < OFFSETS_PER_COMMIT; ++next) {
+            const auto& [key, committed] = *next;
+            // A longer one is refused all the same, and this bounds the request.
+            request.offsets.push_back(
+                {find_pair(topics, key.first)->key(key.second), committed.offset,
+                 committed.metadata.substr(0, wire::IMPORTED_METADATA_BYTES_MAX + 1)});
+        }
+        const Result<ByteVector> committed = target.ask(std::move(request));
+        if (!committed.ok())
+            return make_error(committed.error().code,
+                              fmt::format("cannot set the offsets of group {} here: {}", group.name,
+                                          committed.error().detail));
+    }
+    return {};
+}
+
+}  // namespace mortar::migrate

@@ -1,0 +1,90 @@
+// Migration is what all commands work on: the two clusters, the selected topics, and the steps that make a mirror follow its source.
+// Errors: those of Source and Target. What concerns only one topic becomes its `problem` instead.
+#pragma once
+
+#include <chrono>
+
+#include "tools/programs/migrate/source.h"
+#include "tools/programs/migrate/target.h"
+
+namespace mortar::migrate {
+
+inline constexpr int EXIT_PROBLEMS = 1;
+
+using SteadyClock = std::chrono::steady_clock;
+std::uint64_t now_unix_ms();
+// One line, with control characters escaped: a result on the standard output, or a note on the standard error.
+void print_result(std::string_view line);
+void print_note(std::string_view line);
+
+struct Options {
+    std::vector<std::string> topics;  // shell patterns; empty: all
+    std::vector<std::string> excluded;
+    std::string compression;  // empty: the source's
+    bool once = false;
+    bool accepts_trimmed = false;
+    bool is_confirmed = false;
+    bool is_forced = false;
+    Duration member_wait = seconds(50);  // a dead member stays for 45 s by default
+
+    bool selects(const std::string& topic) const;
+    // INVALID_ARGUMENT if a pattern matches none of them.
+    Result<void> check_patterns(const std::vector<std::string>& names) const;
+    kafka::Compression codec_for(kafka::Compression of_source) const;
+};
+
+struct CopiedSettings {
+    TopicSettings kept;
+    std::vector<std::string> dropped;  // the reasons
+};
+// The topic's own, and those of its broker that would differ here.
+CopiedSettings copied_settings(const SourceTopic& topic);
+
+// A topic on both sides.
+struct TopicPair : SourceTopic {
+    std::optional<wire::MirrorState> here = {};
+
+    bool is_promoted() const { return here && !here->is_mirror && problem.empty(); }
+    bool is_healthy_mirror() const { return here && here->is_mirror && problem.empty(); }
+    // The topic must exist here.
+    const wire::MirrorState& mirror() const { return here.value(); }
+    PartitionKey key(std::uint16_t partition) const {
+        return {mirror().topic_id, PartitionIndex(partition)};
+    }
+    // Of those that both sides have.
+    std::uint16_t shared_count() const;
+    // Empty if all that is committed at the source is copied.
+    std::string find_missing() const;
+};
+
+// By their Kafka names.
+Result<std::vector<std::string>> list_mirrors(Target& target);
+// Prints the problem of each. Returns their number.
+std::size_t print_problems(const std::vector<TopicPair>& topics);
+
+struct Migration {
+    const Options& options;
+    Source& source;
+    Target& target;
+
+    // The selected topics of the source, and the mirrors whose source is gone.
+    Result<std::vector<TopicPair>> survey(bool asks_target = true) const;
+    // Creates or updates the mirror.
+    Result<void> declare(TopicPair& topic) const;
+    Result<void> trim(const TopicPair& topic) const;
+    // Stores the difference as the mirror's fault, because a later run might not notice it.
+    Result<void> stop(TopicPair& topic, const std::string& difference) const;
+    // Only the offsets in healthy mirrors, each at most at the mirror's end.
+    Result<std::vector<SourceGroup>> groups_of(const std::vector<TopicPair>& topics) const;
+    Result<void> commit(const SourceGroup& group, const std::vector<TopicPair>& topics,
+                        bool may_rewind) const;
+};
+
+// Each returns its exit code.
+Result<int> run_check(const Migration& migration, bool has_target);
+Result<int> run_copy(const Migration& migration);
+Result<int> run_verify(const Migration& migration);
+Result<int> run_promote(const Migration& migration);
+Result<int> run_forced_promotion(const Options& options, Target& target);
+
+}  // namespace mortar::migrate

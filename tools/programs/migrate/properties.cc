@@ -1,0 +1,121 @@
+#include "tools/programs/migrate/properties.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/base/json.h"
+#include "core/base/text_input.h"
+#include "tools/programs/common/program.h"
+#include "tools/programs/migrate/java_security.h"
+#include "tools/programs/migrate/kafka_handle.h"
+
+namespace mortar::migrate {
+namespace {
+
+constexpr std::size_t PROPERTIES_BYTES_MAX = 1U << 20;
+
+bool has_prefix(std::string_view text, std::initializer_list<std::string_view> prefixes) {
+    return std::ranges::any_of(prefixes, [text](auto prefix) { return text.starts_with(prefix); });
+}
+
+// Only Java gives a backslash a meaning, so the dialect decides what a password is.
+bool is_java_line(const TextLine& line) {
+    return has_prefix(line.text,
+                      {"sasl.jaas.", "ssl.truststore.", "ssl.keystore.type", "ssl.keystore.key"}) ||
+           line.text == "\\" || line.text.ends_with(",\\") || line.text.ends_with(", \\") ||
+           (line.text.starts_with("bootstrap.servers") && line.text.find('\\') != line.text.npos);
+}
+
+// Anything else, such as a group or an isolation level, could change the source or the copy.
+bool is_about_connecting(std::string_view name) {
+    return has_prefix(
+        name, {"bootstrap.servers", "metadata.broker.list", "security.", "ssl.", "sasl.",
+               "enable.ssl.", "enable.sasl.", "socket.", "broker.", "api.version.", "client.id"});
+}
+
+bool is_continued(std::string_view line) {
+    return (line.size() - (line.find_last_not_of('\\') + 1)) % 2 == 1;
+}
+
+// Nothing for an invalid \u escape.
+std::optional<std::string> without_java_escapes(std::string_view text) {
+    constexpr std::string_view LETTERS = "tnrf";
+    constexpr std::string_view CONTROLS = "\t\n\r\f";
+    constexpr std::size_t UNICODE_ESCAPE_BYTES = 6;
+    std::string plain;
+    while (!text.empty()) {
+        std::size_t used = 0;
+        while (used < text.size() && text.substr(used).starts_with("\\u"))
+            used += UNICODE_ESCAPE_BYTES;
+        if (used > 0) {
+            // JSON has the same escape, with its surrogate pairs.
+            const Result<JsonValue> decoded =
+                parse_json(fmt::format("\"{}\"", text.substr(0, used)));
+            if (!decoded.ok()) return std::nullopt;
+            plain += decoded->text;
+        } else if (text.size() > 1 && text[0] == '\\') {
+            const std::size_t letter = LETTERS.find(text[1]);
+            plain += letter == LETTERS.npos ? text[1] : CONTROLS[letter];
+            used = 2;
+        } else {
+            plain += text[used++];
+        }
+        text.remove_prefix(used);
+    }
+    return plain;
+}
+
+Result<Properties> parse_properties(const std::vector<TextLine>& lines, bool is_java) {
+    Properties properties;
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        if (has_prefix(lines[i].text, {"#", "!"})) continue;
+        const auto invalid = [number = lines[i].number](std::string_view why) {
+            return make_error(ErrorCode::INVALID_ARGUMENT, fmt::format("line {} {}", number, why));
+        };
+        std::string line(lines[i].text);
+        while (is_java && is_continued(line)) {
+            line.pop_back();
+            if (i + 1 < lines.size() && lines[i + 1].number == lines[i].number + 1)
+                line += lines[++i].text;
+        }
+        const std::size_t name_end = line.find_first_of("=: \t");
+        if (name_end == 0 || name_end == line.npos) return invalid("is not NAME=VALUE");
+        std::string_view value = trim_blanks(std::string_view(line).substr(name_end));
+        if (has_prefix(value, {"=", ":"})) value = trim_blanks(value.substr(1));
+        const std::optional<std::string> plain =
+            is_java ? without_java_escapes(value) : std::string(value);
+        if (!plain) return invalid("has an invalid \\u escape");
+        properties[std::string(trim_blanks(std::string_view(line).substr(0, name_end)))] = *plain;
+    }
+    return properties;
+}
+
+Result<ClientProperties> select_properties(std::string_view text) {
+    const std::vector<TextLine> lines = MORTAR_TRY(nonblank_lines(text));
+    const bool is_java = std::ranges::any_of(lines, is_java_line);
+    Properties all = MORTAR_TRY(parse_properties(lines, is_java));
+    MORTAR_TRY(translate_java_security(all));
+    ClientProperties selected;
+    for (const auto& [name, value] : all) {
+        // Java and OpenSSL name cipher suites differently.
+        const bool applies = is_about_connecting(name) && !(is_java && name == "ssl.cipher.suites");
+        if (applies && MORTAR_TRY(KafkaHandle::knows_property(name, value))) {
+            selected.used[name == "metadata.broker.list" ? "bootstrap.servers" : name] = value;
+        } else {
+            selected.ignored.push_back(name);
+        }
+    }
+    return selected;
+}
+
+}  // namespace
+
+Result<ClientProperties> read_client_properties(const std::string& path) {
+    const std::string text = MORTAR_TRY(read_text_file(path, PROPERTIES_BYTES_MAX));
+    Result<ClientProperties> selected = select_properties(text);
+    if (selected.ok()) return selected;
+    return make_error(ErrorCode::INVALID_ARGUMENT, path + ": " + selected.error().detail);
+}
+
+}  // namespace mortar::migrate

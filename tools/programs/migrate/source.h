@@ -1,0 +1,77 @@
+// Source answers questions about the Kafka cluster that is being migrated. Every call blocks.
+// Errors: those of KafkaHandle.
+#pragma once
+
+#include <functional>
+
+#include "core/env/clock.h"
+#include "tools/programs/migrate/kafka_handle.h"
+
+namespace mortar::migrate {
+
+struct SourcePartition {
+    std::int32_t leader = -1;
+    std::uint64_t start = 0;
+    std::uint64_t stable_end = 0;  // where the oldest open transaction begins, if there is one
+    std::uint64_t end = 0;
+};
+
+struct SourceSetting {
+    std::string name;
+    std::string value;
+    bool is_own = false;  // set on the topic, and not on the broker
+};
+
+struct SourceTopic {
+    std::string name;
+    std::vector<SourcePartition> partitions = {};
+    std::vector<SourceSetting> settings = {};
+    std::string problem = {};  // why it cannot be copied now; its other fields may then be unset
+};
+
+struct SourceGroup {
+    struct Offset {
+        std::uint64_t offset = 0;
+        std::string metadata;
+        bool operator==(const Offset&) const = default;
+    };
+    using Offsets = std::map<TopicPartition, Offset>;
+
+    std::string name;
+    bool has_members = false;
+    bool has_unknown_protocol = false;
+    Offsets offsets = {};
+};
+
+class Source {
+  public:
+    static Result<Source> connect(const Properties& connection, Duration timeout);
+
+    const Properties& connection() const { return connection_; }
+    const std::string& cluster_id() const { return cluster_id_; }
+    // With their partitions' leaders, and without Kafka's internal topics.
+    Result<std::vector<SourceTopic>> list_topics();
+    // Both skip a topic that has a problem.
+    Result<void> fill_settings(std::span<SourceTopic> topics);
+    Result<void> fill_offsets(std::span<SourceTopic> topics);
+    // For each partition, where the records from that time on begin.
+    Result<std::vector<std::uint64_t>> offsets_at(const SourceTopic& topic, std::uint64_t unix_ms);
+    Result<std::vector<SourceGroup>> list_groups();
+    // 0 also if it may not be asked.
+    std::size_t count_acls();
+
+  private:
+    using AdminCall = std::function<void(rd_kafka_AdminOptions_t*, rd_kafka_queue_t*)>;
+    Result<Owned<rd_kafka_event_t>> ask(std::string_view doing, const AdminCall& call);
+    // By name, and without their offsets.
+    Result<std::map<std::string, SourceGroup>> describe_groups();
+    Result<SourceGroup::Offsets> offsets_of(const std::string& group);
+
+    Properties connection_;
+    std::string cluster_id_;
+    int timeout_ms_ = 0;
+    std::unique_ptr<KafkaHandle> committed_;
+    std::unique_ptr<KafkaHandle> uncommitted_;
+};
+
+}  // namespace mortar::migrate

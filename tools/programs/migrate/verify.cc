@@ -1,0 +1,42 @@
+// `verify` compares all that the source had committed when it began.
+#include <fmt/format.h>
+
+#include <thread>
+
+#include "tools/programs/cli/text.h"
+#include "tools/programs/migrate/comparer.h"
+
+namespace mortar::migrate {
+
+Result<int> run_verify(const Migration& migration) {
+    constexpr std::chrono::seconds RUNNING_COPY_PATIENCE(5);
+    constexpr std::chrono::seconds NOTE_INTERVAL(10);
+    std::vector<TopicPair> topics = MORTAR_TRY(migration.survey());
+    const SteadyClock::time_point began = SteadyClock::now();
+    SteadyClock::time_point noted_at = began;
+    Comparer comparer(migration);
+    std::uint64_t equal_count = 0;
+    for (TopicPair& topic : topics) {
+        for (bool may_wait = true;
+             may_wait && topic.is_healthy_mirror() && !topic.find_missing().empty();) {
+            may_wait = SteadyClock::now() < began + RUNNING_COPY_PATIENCE;
+            if (may_wait) std::this_thread::sleep_for(std::chrono::milliseconds(100));
+            topic.here = MORTAR_TRY(migration.target.describe(topic.name));
+        }
+        equal_count += MORTAR_TRY(comparer.compare(topic));
+        if (topic.problem.empty()) topic.problem = topic.find_missing();
+        if (SteadyClock::now() < noted_at + NOTE_INTERVAL) continue;
+        noted_at = SteadyClock::now();
+        print_note(
+            fmt::format("compared {} of {} topics", &topic - topics.data() + 1, topics.size()));
+    }
+    const std::size_t differing_count = print_problems(topics);
+    print_result(fmt::format("compared {} in {}: {}", cli::counted(equal_count, "record"),
+                             cli::counted(topics.size(), "topic"),
+                             differing_count == 0
+                                 ? "no difference"
+                                 : "differences in " + cli::counted(differing_count, "topic")));
+    return differing_count == 0 ? cli::EXIT_DONE : EXIT_PROBLEMS;
+}
+
+}  // namespace mortar::migrate

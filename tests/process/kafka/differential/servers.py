@@ -30,6 +30,7 @@ class Server:
     port: int
     sasl_port: int
     used: set = field(default_factory=set)  # the APIs and versions that it was sent
+    data: pathlib.Path | None = None
 
 
 def kafka_settings(data, port, sasl_port, controller_port):
@@ -53,14 +54,14 @@ def kafka_settings(data, port, sasl_port, controller_port):
 
 
 @contextlib.contextmanager
-def kafka(defaults=False):
+def kafka(defaults=False, more=None):
     install.java_version()
     java = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", f"{install.kafka_libraries()}/*")
     port, sasl_port, controller_port = free_ports(3)
     with tempfile.TemporaryDirectory() as directory:
         config, log = pathlib.Path(directory, "server.properties"), pathlib.Path(directory, "log")
         settings = kafka_settings(pathlib.Path(directory, "data"), port, sasl_port, controller_port) | ({} if defaults else KAFKA_TUNING)
-        config.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+        config.write_text("".join(f"{key}={value}\n" for key, value in (settings | (more or {})).items()))
         cluster_id = base64.urlsafe_b64encode(b"mortarmq-differs").decode().rstrip("=")
         call(*java, "kafka.tools.StorageTool", "format", "--cluster-id", cluster_id, "--config", config, cwd=directory)
         with log.open("w") as output:
@@ -70,7 +71,7 @@ def kafka(defaults=False):
             while "Kafka Server started" not in log.read_text():
                 assert process.poll() is None and time.monotonic() < deadline, log.read_text()
                 time.sleep(0.1)
-            yield Server(port, sasl_port)
+            yield Server(port, sasl_port, data=settings["log.dirs"])
         finally:
             process.kill()
             process.wait()

@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""IMPORT, and mortarmq-migrate with another MortarMQ as its source. usage: import_test.py BIN [TEST...]"""
+
+import contextlib
+import re
+import struct
+import sys
+from pathlib import Path
+
+from kafka_case import BIN, ROOT_TOKEN, main
+from migration_case import MigrationCase
+
+sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
+from batches import crc32c
+from certificates import Authority, openssl
+from wire_version2 import Connection, sized, take_sized
+
+GUIDE = Path(__file__).resolve().parents[3] / "docs/migration.md"
+IMPORT, OK = 0x18, 0x09
+DECLARE, APPEND, COMMIT, STOP, PROMOTE = 2, 3, 6, 7, 8
+FAR = 5 << 32
+
+
+def batch(deltas, last_delta=None, attributes=0, max_timestamp=7, producer=-1):
+    head = struct.pack(">HIqqqhiI", attributes, deltas[-1] if last_delta is None else last_delta, 7, max_timestamp, producer, -1, -1, len(deltas))
+    body = head + b"".join(bytes([14, 0, 0, 2 * delta, 1, 2, ord("v"), 0]) for delta in deltas)
+    return struct.pack(">I", crc32c(body)) + body
+
+
+class Operation(MigrationCase):
+    def ask(self, action, fields, refusal=None):
+        with contextlib.closing(Connection(self.cluster.addresses)) as connection:
+            connection.socket.sendall(sized(">I", bytes([IMPORT, action]) + fields))
+            frame = take_sized(connection.stream, ">I")
+        self.assertTrue(frame[0] != OK and refusal.encode() in frame if refusal else frame[0] == OK, frame)
+        return frame[6:]
+
+    def declare(self, topic=b"t", source=b"there", setting=b"retention.ms", refusal=None):
+        settings = b"\0\1" + sized(">H", setting) + sized(">H", b"60000")
+        return self.ask(DECLARE, sized(">H", topic) + bytes(4) + sized(">H", source) + b"\0\1" + settings, refusal)[:4]
+
+    def test_a_mirror_takes_only_what_continues_it(self):
+        self.start().create_topic("ordinary")
+        topic = self.declare()
+        self.declare(b"ordinary", refusal="not a mirror")
+        self.declare(source=b"elsewhere", refusal="another cluster")
+        self.declare(setting=b"mirror.fault", refusal="not a topic setting")
+
+        def append(offset, span, records=b"", refusal=None):
+            self.ask(APPEND, b"\0\1" + topic + struct.pack(">HQQ", 0, offset, span) + sized(">I", records), refusal)
+
+        def commit(offset, may_rewind=False, refusal=None):
+            self.ask(COMMIT, sized(">H", b"g") + bytes([may_rewind, 0, 1]) + topic + struct.pack(">HQH", 0, offset, 0), refusal)
+            return self.cluster.cli("groups", "describe", "g", "--kafka", "--partitions").split("\t")[2]
+
+        for span, records, refusal in (
+                (0, b"", "empty"), (1 << 63, b"", "2^62"), (1, batch([0])[:-1] + b"\1", "checksum"), (2, batch([0]), "span"),
+                (2, batch([1]), "ascend"), (2, batch([0, 1, 1]), "ascend"), (3, batch([0], 2), "last offset"), (1, batch([], 0), "last offset"),
+                (1, batch([0], producer=5), "producer"), (1, batch([0], attributes=0x20), "transaction"), (1, batch([0], max_timestamp=8), "timestamp")):
+            append(0, span, records, refusal)
+        append(0, FAR)
+        append(FAR, 4, batch([0, 3]))
+        append(FAR, 4, batch([0, 3]), f"continues at offset {FAR + 4}")
+        append(FAR + 4, 2)
+        self.assertEqual([commit(9), commit(FAR + 7, refusal="beyond"), commit(8), commit(8, may_rewind=True)], ["9", "9", "9", "8"])
+
+        self.kcat("-P", "-t", "t", given="own\n", code=1, says="Policy violation")
+        self.cluster.cli("produce", "t", given="own\n", code=4, says="mirror")
+        self.cluster.cli("topics", "alter", "t", "--max-age", "1h", code=4, says="mirror")
+        self.ask(STOP, topic + sized(">H", b"it differs"))
+        self.cluster.kill()
+        self.cluster.start()
+        append(FAR + 6, 1, refusal="it differs")
+        self.ask(PROMOTE, topic + struct.pack(">HQH", 1, FAR + 4, 0), f"ends at offset {FAR + 6}")
+        self.ask(PROMOTE, topic + struct.pack(">HQH", 1, FAR + 6, 0))
+        append(FAR + 6, 1, refusal="not a mirror")
+        self.kcat("-P", "-t", "t", given="own\n")
+        self.assertEqual(self.read_topic("t", "-f", "%o %s\n"), f"{FAR} v\n{FAR + 3} v\n{FAR + 6} own\n")
+
+
+class Program(MigrationCase):
+    def fill_source(self):
+        self.source = ["--from", self.start(name="source", kafka_initial_rebalance_delay_ms=0, kafka_default_partitions=1).bootstrap]
+        self.kcat("-P", "-t", "orders", given="a\nb\n")
+        self.read_in_group("billing", "orders")
+        self.kcat("-P", "-t", "orders", given="c\n")
+
+    def test_the_commands_of_the_guide(self):
+        self.fill_source()
+        self.start(kafka_initial_rebalance_delay_ms=0)
+        for command in re.findall(r"^mortarmq-migrate (.*)", GUIDE.read_text(), re.MULTILINE):
+            words = command.replace("kafka:9092", self.source[1]).replace("mq1,mq2,mq3", self.cluster.addresses).split()
+            self.run_program(BIN / "mortarmq-migrate", *words)
+        self.kcat("-P", "-t", "orders", given="d\n")
+        self.assertEqual(self.read_in_group("billing", "orders", "-f", "%o %s\n"), "2 c\n3 d\n")
+
+    def test_rights_and_refusals(self):
+        self.fill_source()
+        [old] = self.prepare(name="old").nodes
+        self.background("old", BIN / "mortarmqd", "--config", old.config, "--initial-format", "3")
+        self.migrate("copy", code=4, says="storage format 4")
+        self.start(needs_token=True)
+        for number, (rights, code, says) in enumerate((
+                ("--publish * --consume *", 4, "may not import"), ("--administer other", 1, "may not import into orders"),
+                ("--administer orders --group other", 1, "may not use that group"), ("--administer orders", 0, "lag 0"))):
+            token = self.cluster.cli("tokens", "create", f"t{number}", *rights.split()).strip()
+            self.migrate("copy", "--once", token=token, code=code, says=says)
+        self.migrate("verify", "--topic", "order", code=2, says="matches no topic")
+        self.migrate("promote", code=2, says="--yes")
+        self.source = []
+        self.migrate("promote", "--yes", code=2, says="--from")
+        self.migrate("promote", "--yes", "--force", says="promoted orders")
+        self.assertEqual(self.cluster.cli("consume", "orders"), "a\nb\nc\n")
+
+    def test_properties_files(self):
+        authority = Authority(self.root)
+        certificate, key = authority.issue("node")
+        password = 'a\\b "c";=é'
+        self.prepare(needs_token=True, tls_cert_file=certificate, tls_key_file=key, tls_ca_file=authority.file, tls_admin="off")
+        self.cluster.set_file_tokens(ROOT_TOKEN, password)
+        self.cluster.start()
+        for kind in ("JKS", "PKCS12"):
+            self.run_program("keytool", "-importcert", "-noprompt", "-file", authority.file, "-keystore", self.root / kind, "-storetype", kind,
+                             "-storepass", "changeit")
+        openssl("pkcs12", "-export", "-in", certificate, "-inkey", key, "-out", self.root / "own.p12", "-passout", "pass:changeit")
+        common = f"# the source\nbootstrap.servers={self.cluster.bootstrap}\nsecurity.protocol = SASL_SSL\nsasl.mechanism: PLAIN\n"
+        plain = f"{common}sasl.username=token\nsasl.password={password}\nssl.ca.location={authority.file}\n"
+        java = (f"{common}ssl.endpoint.identification.algorithm=\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \\\n"
+                "    username='token' \\\n" r'    password="a\\\\b \\"c\\";=\u00e9";' "\nssl.truststore.password=changeit\n")
+        inline = Path(authority.file).read_text().strip().replace("\n", " \\\n")
+        for text, code, says in (
+                (plain + "group.id=g\n", 0, "ignoring group.id"),
+                ("\ufeff" + f"{java}ssl.truststore.location={self.root}/JKS".replace("\n", "\r\n"), 0, ""),
+                (f"{java}ssl.truststore.location={self.root}/PKCS12\nssl.keystore.location={self.root}/own.p12\nssl.keystore.password=changeit", 0, ""),
+                (f"{java}ssl.truststore.type=PEM\nssl.truststore.location={authority.file}", 0, ""),
+                (f"{java}ssl.truststore.certificates={inline}", 0, ""),
+                (f"{java}ssl.truststore.location={self.root}/PKCS12\nssl.truststore.password=wrong", 2, "ssl.truststore.password"),
+                (f"{java}ssl.keystore.location={self.root}/JKS", 2, "keytool"),
+                (java.replace("Plain", "Other"), 2, "PlainLoginModule"),
+                (plain + "security.protocol=TLS", 2, "security.protocol"),
+                (plain + "secret", 2, "line 8"),
+                (plain + "sasl.password=wrong", 4, "SASL authentication"),
+                (java, 4, "certificate verify failed")):
+            with self.subTest(text):
+                (self.root / "client.properties").write_text(text, newline="")
+                self.run_program(BIN / "mortarmq-migrate", "check", "--from-config", self.root / "client.properties", code=code, says=says)
+
+
+if __name__ == "__main__":
+    main()

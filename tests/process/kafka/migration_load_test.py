@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""Migrates a live Apache Kafka while the copier and the leader are killed, or times the copy beside MirrorMaker 2.
+
+usage: migration_load_test.py BIN [--topics N] [--mib N] Kills|Speed
+"""
+
+import argparse
+import concurrent.futures
+import contextlib
+import os
+import random
+import re
+import sys
+import threading
+import time
+from pathlib import Path
+
+import install_clients
+from confluent_case import kafka
+from kafka_case import PATIENCE_S, main
+from local_cluster import bytes_in
+from migration_test import COMPACTED, KafkaSourceCase
+
+parser = argparse.ArgumentParser(usage=__doc__)
+parser.add_argument("--topics", type=int, default=10)
+parser.add_argument("--mib", type=int, default=100)
+SIZE, sys.argv[1:] = parser.parse_known_args()
+VALUE_BYTES, PARTITION_COUNT, MIB = 1024, 3, 1 << 20
+KINDS = ("plain", "compacted", "transactional", "trimmed", "plain")
+
+
+def peak_mib(program):
+    return int(re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{program.process.pid}/status").read_text())[1]) >> 10
+
+
+class LoadCase(KafkaSourceCase):
+    node_count = 3
+    patience_s = 240 + SIZE.mib
+
+    def fill(self, kinds):
+        self.topics = [f"{kinds[number % len(kinds)]}{number}" for number in range(SIZE.topics)]
+        self.values = [random.randbytes(VALUE_BYTES) for _ in range(1000)]
+        self.plain = kafka.Producer(self.config(self.there | {"enable_idempotence": True}))
+        self.transactional = self.transactional_producer()
+        self.step_count = max(SIZE.mib // SIZE.topics, 1)
+        for topic in self.topics:
+            self.create(topic, COMPACTED | {"segment.ms": "10000"} if topic.startswith("compacted") else {}, PARTITION_COUNT)
+            for _ in range(self.step_count):
+                self.append(topic, MIB // VALUE_BYTES)
+            if topic.startswith("trimmed"):
+                self.trim(topic, 100)
+
+    def append(self, topic, count):
+        producer = self.transactional if topic.startswith("transactional") else self.plain
+        if producer is self.transactional:
+            producer.begin_transaction()
+        for number in range(count):
+            key = str(random.randrange(2000 * self.step_count))
+            producer.produce(topic, self.values[number % 1000] if number % 100 != 7 else None, key, number % PARTITION_COUNT)
+        self.assertEqual(producer.flush(PATIENCE_S), 0)
+        if producer is self.transactional:
+            (producer.abort_transaction if random.random() < 0.1 else producer.commit_transaction)(PATIENCE_S)
+
+    def run_to_end(self, *arguments):
+        program = self.background(f"{arguments[0]}{len(self.programs)}", *self.migration(*arguments))
+        program.is_expected_to_run = False
+        self.assertEqual(program.process.wait(self.patience_s), 0, program.lines())
+        return program.lines()[-1]
+
+
+class Kills(LoadCase):
+    @contextlib.contextmanager
+    def live_source(self):
+        def write():
+            starts = iter(range(101, 300))
+            while not stopped.wait(0.1):
+                self.append(random.choice(self.topics), 10)
+                if may_trim.is_set():
+                    self.trim("trimmed3", next(starts, 300))
+
+        stopped, may_trim = threading.Event(), threading.Event()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(write)
+            try:
+                yield may_trim
+            finally:
+                stopped.set()
+            writer.result()
+
+    def wait_for_share(self, share):
+        def has_it():
+            time.sleep(SIZE.mib / 5000)
+            return bytes_in(self.cluster.nodes[0].data / "topics") >= share * SIZE.mib * MIB
+
+        self.wait_until(has_it, f"{share} of the data")
+
+    def test_the_copy_is_exact(self):
+        self.fill(KINDS)
+        print("\n" + self.migrate("check").splitlines()[-2])
+        peaks = []
+        with self.live_source() as may_trim:
+            copier = self.start_copy()
+            for share in (0.1, 0.4):
+                self.wait_for_share(share)
+                peaks.append(peak_mib(copier))
+                copier.kill()
+                copier = self.start_copy()
+                self.wait_for_share(share + 0.15)
+                leader = self.cluster.leader()
+                leader.kill()
+                self.cluster.leader()
+                leader.start()
+            self.wait_until(lambda: "lag 0;" in copier.errors.read_text(), "the end of the backlog")
+            may_trim.set()
+            print(self.run_to_end("verify"))
+        peaks.append(peak_mib(copier))
+        self.run_to_end("promote", "--yes")
+        self.assertEqual(copier.finish(), 0)
+        print(f"{self.stored_at_source('*') // MIB} MiB at the source; the copier took at most {max(peaks)} MiB of memory")
+        self.assertLess(max(peaks), 256)
+        for topic in self.topics[:len(KINDS)]:
+            if not topic.startswith("compacted"):
+                self.assertTrue(self.contents(topic) == self.contents(topic, **self.there), topic)
+        self.write("plain0", ["there"])
+        self.produce("plain0", [{"value": "here", "partition": 0}])
+        self.migrate("verify", "--topic", "plain0", code=1, says="another value")
+
+
+class Speed(LoadCase):
+    def time_copy(self, name, program):
+        """From the first record, so that neither program's start counts."""
+        def copied_count():
+            time.sleep(0.1)
+            with contextlib.suppress(kafka.KafkaException):
+                if admin.list_topics(timeout=PATIENCE_S).topics.keys() >= set(self.topics):
+                    return sum(each.offset for each in self.await_all(admin.list_offsets(latest)))
+            return 0
+
+        admin, total = self.admin(), SIZE.topics * self.step_count * MIB // VALUE_BYTES
+        latest = {kafka.TopicPartition(topic, index): kafka.admin.OffsetSpec.latest() for topic in self.topics for index in range(PARTITION_COUNT)}
+        first_count, began = self.wait_until(copied_count, "the first record"), time.monotonic()
+        self.wait_until(lambda: copied_count() >= total, "the last record")
+        rate = (total - first_count) * VALUE_BYTES / MIB / (time.monotonic() - began)
+        print(f"\n{name}: {rate:.1f} MiB/s, in {peak_mib(program)} MiB of memory")
+        program.kill()
+        self.cluster.kill()
+        return rate
+
+    def test_beside_mirror_maker(self):
+        self.fill(["plain"])
+        os.sync()
+        own = self.time_copy("mortarmq-migrate", self.start_copy())
+        self.start(self.node_count, name="second")
+        # Tuned for speed: large batches, no transactions, few offset records, and Java's optimizing compiler.
+        settings = self.root / "mirror.properties"
+        settings.write_text((install_clients.EXAMPLES / "connect/mirror.properties").read_text() +
+                            "mortarmq.exactly.once.source.support=disabled\noffset.lag.max=10000\ntasks.max=2\n"
+                            "mortarmq.producer.batch.size=262144\nmortarmq.producer.linger.ms=20\n")
+        other = self.time_copy("MirrorMaker 2", self.background(
+            "mirror", "env", "-C", self.root, f"SOURCE={self.address}", f"BOOTSTRAP={self.cluster.bootstrap}", "java", "-Xmx1g", "-cp",
+            self.installed(install_clients.example_class_path, "connect"), "org.apache.kafka.connect.mirror.MirrorMaker", settings,
+            "--clusters", "mortarmq"))
+        print(f"ratio: {own / other:.2f}")
+        self.assertGreaterEqual(own, other)
+
+
+if __name__ == "__main__":
+    main()

@@ -98,7 +98,7 @@ class Options(Case):
 
     def test_settings_need_the_right_to_administer(self):
         self.start(needs_token=True).create_topic("t")
-        token = json.loads(self.cli("tokens", "create", "app", "--publish", "t", "--consume", "t", "--json"))["token"]
+        token = self.cli("tokens", "create", "app", "--publish", "t", "--consume", "t").strip()
         self.cli("topics", "alter", "t", "--compact", token=token, code=4, says="NOT_AUTHORIZED")
 
     def test_tombstones_cross_protocols_copies_and_replays(self):
@@ -249,7 +249,7 @@ class Console(Case):
         page.open(f"http://{self.cluster.leader().admin}/#topic=t")
         page.says(".progress", "<i>billing")
         page.says(".messages", "null")
-        self.assertEqual(page.texts("[data-label='Compacted through'], [data-label='First sequence']"), ["10", "9"])
+        self.assertEqual(page.texts("[data-label='Compacted through'], [data-label='Begins at']"), ["10", "9"])
         self.assertEqual(page.texts(".messages [data-label=Key]"), ["end", "k0", "k2", "k1"])
         if directory := os.environ.get("SCREENSHOTS"):
             page.screenshot(Path(directory) / "compacted.png")

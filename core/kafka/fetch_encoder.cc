@@ -1,5 +1,6 @@
 #include "core/kafka/fetch_encoder.h"
 
+#include <map>
 #include <utility>
 
 #include "core/batch/kafka_message.h"
@@ -69,7 +70,7 @@ Result<void> FetchEncoder::add_next(Term& term, FetchOutput& output, Sequence en
     }
     Result<void> added = add_records(output, *held);
     flush(output);
-    if (added.ok()) added = list_aborted(term, output, from);
+    if (added.ok()) added = list_aborted(term, output, *held, from);
     if (!added.ok() || output.next > held->last()) return added;
     const Record unsent = held->from(output.next).front();
     // Unpacked messages have no producer, so the client cannot drop the aborted ones.
@@ -159,8 +160,10 @@ Result<void> FetchEncoder::add_records(FetchOutput& output, HeldRecords& held) {
     return {};
 }
 
+// The list is in the order in which the transactions appear in the response. KafkaJS takes at most one entry for each record, and
+// delivers aborted records with any other order.
 Result<void> FetchEncoder::list_aborted(const Term& term, FetchOutput& output,
-                                        Sequence from) const {
+                                        const HeldRecords& held, Sequence from) const {
     if (!is_read_committed_ || output.pass != NOT_COMPACTED || output.next == from) return {};
     const Sequence through(output.next.value - 1);
     const Partition& partition =
@@ -168,12 +171,19 @@ Result<void> FetchEncoder::list_aborted(const Term& term, FetchOutput& output,
              .partition;
     if (!knows_outcome(partition, from) || !knows_outcome(partition, through))
         return make_error(ErrorCode::QUORUM_LOST, "the partition has changed: retry");
-    for (const auto& aborted : partition.transactions().aborted().overlapping(from, through)) {
-        if (aborted.first <= output.listed_through) continue;
-        output.aborted.push_back(
-            {static_cast<std::int64_t>(aborted.producer_id.value), offset_of(aborted.first)});
+    std::map<std::pair<ProducerId, Sequence>, AbortedTransaction> by_marker;
+    for (const auto& aborted : partition.transactions().aborted().overlapping(from, through))
+        by_marker[{aborted.producer_id, aborted.marker}] = aborted;
+    for (const Record& record : held.from(from)) {
+        if (by_marker.empty() || record.sequence > through) break;
+        const auto found = by_marker.lower_bound({record.producer_id, record.sequence});
+        if (found == by_marker.end()) continue;
+        const auto& [producer_id, first, marker] = found->second;
+        if (producer_id != record.producer_id || first > record.sequence) continue;
+        if (output.listed_markers.insert(marker).second)
+            output.aborted.push_back(
+                {static_cast<std::int64_t>(producer_id.value), offset_of(first)});
     }
-    output.listed_through = through;
     return {};
 }
 

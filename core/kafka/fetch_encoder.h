@@ -9,6 +9,8 @@
 //            between them.
 #pragma once
 
+#include <set>
+
 #include "core/batch/kafka_batch.h"
 #include "core/kafka/call.h"
 #include "core/kafka/messages/records.h"
@@ -28,7 +30,7 @@ struct FetchOutput {
     Sequence read_from = next;
     std::uint64_t pass = NOT_COMPACTED;
     std::vector<FetchResponse::AbortedTransaction> aborted = {};
-    Sequence listed_through = {};  // `aborted` has the transactions that begin up to here
+    std::set<Sequence> listed_markers = {};  // of those transactions
 };
 
 class FetchEncoder {
@@ -63,7 +65,8 @@ class FetchEncoder {
     // Stops at a batch that must be unpacked.
     Result<void> add_records(FetchOutput& output, HeldRecords& held);
     // For what was added from `from` on, without a suspension since it was read.
-    Result<void> list_aborted(const Term& term, FetchOutput& output, Sequence from) const;
+    Result<void> list_aborted(const Term& term, FetchOutput& output, const HeldRecords& held,
+                              Sequence from) const;
     // It uses none of the batch's bytes.
     Result<void> add_unpacked(Term& term, FetchOutput& output, const Record& batch,
                               Visibility visibility);

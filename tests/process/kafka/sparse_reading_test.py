@@ -91,6 +91,16 @@ class Transactions(SparseCase):
         self.assertEqual(self.settled_totals(), {"acknowledged": 4, "skipped": 4})
         self.assertEqual([self.native_offsets(last=4), self.kafka_offsets(), self.kafka_offsets(max_bytes=1)], [[0, 3, 4, 5]] * 3)
 
+    def test_aborted_transactions_are_listed_as_they_appear(self):
+        producers = {name: Transactional(self.s, name, TOPIC, is_modern=True) for name in "abc"}
+        for step, name in enumerate("abccab"):
+            producers[name].write(step)
+        for name in "bac":
+            producers[name].end(name, commit=False)
+        for offset, firsts in ((0, [0, 1, 2]), (3, [2, 0, 1]), (7, [0, 2])):
+            response = only_partition(self.s.call("Fetch", topics=one(TOPIC, offset=offset), isolation=1))
+            self.assertEqual([each["first"] for each in response["aborted"]], firsts)
+
 
 class Compaction(SparseCase):
     def test_messages_vanish_while_they_are_leased(self):

@@ -29,8 +29,9 @@ def with_records(response, topics, keep=None):
             if each["records"] is not None:
                 records = [record for _, records in read_batches(each["records"]) for record in records]
                 each["records"] = [record for record in records if record["offset"] >= offsets[topic["name"], each["index"]]][:keep]
-            # Clients treat null as empty, and have no use for a transaction that begins after the records.
-            each["aborted"] = [entry for entry in each["aborted"] or [] if any(entry["first"] <= record["offset"] for record in each["records"])]
+            # Clients treat null as empty, and have no use for a transaction without a record in the response.
+            each["aborted"] = [entry for entry in each["aborted"] or [] if any(
+                entry["producer"] == record.get("producer") and entry["first"] <= record["offset"] for record in each["records"])]
     return response
 
 

@@ -14,8 +14,8 @@ namespace mortar {
 namespace {
 
 constexpr Duration LOSS_REPORT_INTERVAL = seconds(60);
-// After so many gaps in a row, a PULL looks at its other partitions and its deadline.
-constexpr std::uint32_t GAPS_IN_A_ROW_MAX = 64;
+// Gaps use up no credit. After so many reads with gaps, a PULL looks at its other partitions and its deadline.
+constexpr std::uint32_t SPARSE_READS_MAX = 64;
 
 std::uint32_t message_bytes(const Record& record) {
     return static_cast<std::uint32_t>(record.key.size() + record.value.size());
@@ -304,8 +304,8 @@ bool Dispatcher::end_turn(PullRun& run, PartitionIndex partition) {
 Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partition) {
     Subscriber& consumer = *run.consumer;
     GroupPartition& source = consumer.group->partition(partition);
-    std::uint32_t gap_count = 0;
-    while (may_send(run)) {
+    std::uint32_t sparse_count = 0;
+    while (may_send(run) && sparse_count < SPARSE_READS_MAX) {
         Partition* stored = partitions_.find({consumer.group->topic_id(), partition});
         const bool is_served = stored != nullptr && !stored->is_quarantined() &&
                                consumer.member->ownership().is_served(partition);
@@ -369,14 +369,13 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             consumer.reread.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
             return {};
         }
+        if (batch->records.size() < sequence_distance(range->from, batch->next)) ++sparse_count;
         if (batch->is_gap()) {
             source.skip(range->from, batch->next);
             starved_since_.erase(consumer.group->group_id());
             env_.scheduler.yield(fiber);
-            if (++gap_count == GAPS_IN_A_ROW_MAX) return {};
             continue;
         }
-        gap_count = 0;
         if (!consumer.memory.cover(partition, *batch)) continue;
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;

@@ -137,3 +137,18 @@ add_storage_test(compaction committed_keys_are_needed ONLY_LOSS NO_COMMITTED_KEY
 add_storage_test(compaction adoption_is_needed "" NO_ADOPTION is_stored)
 add_storage_test(compaction same_end_is_needed ONLY_LOSS NO_SAME_END folds_alike)
 add_storage_test(compaction keep_previous_is_needed "" NO_KEEP_PREVIOUS is_stored)
+
+# The model of transactions, with KIP-890 and in the older protocol.
+add_storage_test(transactions holds "")
+add_storage_test(transactions holds_for_older_clients OLDER)
+add_storage_test(transactions epoch_check_is_needed ONLY=is_whole NO_EPOCH_CHECK is_whole)
+add_storage_test(transactions join_first_is_needed ONLY=is_whole NO_JOIN_FIRST is_whole)
+add_storage_test(transactions data_first_is_needed ONLY=is_whole NO_DATA_FIRST is_whole)
+add_storage_test(transactions decision_first_is_needed ONLY=is_whole NO_DECISION_FIRST is_whole)
+add_storage_test(transactions markers_first_are_needed ONLY=is_readable NO_MARKERS_FIRST is_readable)
+add_storage_test(transactions marker_epoch_is_needed ONLY=is_whole NO_MARKER_EPOCH is_whole)
+add_storage_test(transactions adoption_is_needed ONLY=is_whole NO_ADOPTION is_whole)
+add_storage_test(transactions sweep_is_needed ONLY=has_ended NO_SWEEP has_ended)
+add_storage_test(transactions newest_connection_is_needed "OLDER;ONLY=is_whole" NO_NEWEST_CONNECTION is_whole)
+# A limit, not a guard.
+add_storage_test(transactions late_end_tears_for_older_clients "OLDER;ONLY=is_whole" LATE_ACROSS_TERMS is_whole)

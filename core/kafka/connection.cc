@@ -3,6 +3,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/shown_name.h"
+#include "core/kafka/transaction_access.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
@@ -12,6 +13,7 @@ namespace {
 
 // Responses that wait for a commit grow with their elements, however small the requests were.
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
+constexpr Duration ANNOUNCED_OFFSETS_PATIENCE = seconds(2);
 constexpr const char* REVOKED_REASON = "its token was revoked, or its password changed or deleted";
 
 }  // namespace
@@ -95,7 +97,8 @@ Result<void> Connection::read_requests(Fiber& fiber) {
     while (!is_stopped_ && !fiber.is_cancelled()) {
         MORTAR_TRY(wait_for_room(fiber));
         const bool is_known = login_.is_authenticated();
-        const Result<wire::FrameView> frame = read_frame(fiber, reader);
+        const Result<wire::FrameView> frame =
+            announcing_id_.empty() ? read_frame(fiber, reader) : read_unless_stuck(fiber, reader);
         if (frame.is(ErrorCode::TIMED_OUT) && is_known && !reader.frames().in_mid_frame()) break;
         const bool is_large = frame.is(ErrorCode::BAD_LENGTH) && is_known;
         const Result<void> handled = frame.ok() ? handle(fiber, frame->bytes())
@@ -125,6 +128,19 @@ Result<wire::FrameView> Connection::read_frame(Fiber& fiber, RequestReader& read
     // The request may have begun at the end of the idle time.
     limits.deadline = limits.deadline + IDLE_TIMEOUT;
     return reader.read(fiber, limits);
+}
+
+// librdkafka waits for a group coordinator that has left the cluster until any of its connections changes state.
+Result<wire::FrameView> Connection::read_unless_stuck(Fiber& fiber, RequestReader& reader) {
+    const MonoTime deadline = node_.env.clock.recent() + ANNOUNCED_OFFSETS_PATIENCE;
+    Result<wire::FrameView> frame =
+        reader.read(fiber, {wire::MAX_FRAME_LEN, deadline, SLOW_LINK_RENEW_BYTES});
+    if (!frame.is(ErrorCode::TIMED_OUT)) return frame;
+    if (reader.frames().in_mid_frame() || !awaits_offsets(node_, std::exchange(announcing_id_, {})))
+        return read_frame(fiber, reader);
+    return make_error(
+        ErrorCode::INVALID_ARGUMENT,
+        "no offsets followed AddOffsetsToTxn: the client may need to find the new leader");
 }
 
 Result<void> Connection::wait_for_room(Fiber& fiber) {
@@ -217,6 +233,10 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     dispatch(call, request);
     if (std::exchange(alters_credentials_, false) && login_.is_revoked())
         return make_error(ErrorCode::AUTH_FAILED, REVOKED_REASON);
+    if (request.api->key == ApiKey::ADD_OFFSETS_TO_TXN && !node_.replica.is_single())
+        announcing_id_ = request.as<AddOffsetsToTxnRequest>().claim.id;
+    if (request.api->key == ApiKey::TXN_OFFSET_COMMIT || request.api->key == ApiKey::END_TXN)
+        announcing_id_.clear();
     if (call.member_of) member_of_ = shown_name(*call.member_of);
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};

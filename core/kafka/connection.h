@@ -31,6 +31,7 @@ class Connection {
     void run_reader(Fiber& fiber);
     Result<void> read_requests(Fiber& fiber);
     Result<wire::FrameView> read_frame(Fiber& fiber, RequestReader& reader);
+    Result<wire::FrameView> read_unless_stuck(Fiber& fiber, RequestReader& reader);
     Result<void> wait_for_room(Fiber& fiber);
     Result<void> wait_for_responses(Fiber& fiber);
     Result<void> handle(Fiber& fiber, ByteSpan frame);
@@ -59,6 +60,7 @@ class Connection {
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     FetchSession fetch_session_;
     ReadAhead read_ahead_;
+    std::string announcing_id_;  // the transactional id of the last AddOffsetsToTxn, until checked
     MonoTime connected_at_ = node_.env.clock.now();
     std::string member_of_;  // as shown_name gives it
     Group reading_;

@@ -26,5 +26,7 @@ OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim
 // Before KIP-890, nothing in a request says which transaction it belongs to. A client that still means it connects again.
 bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
                          const ProducerClaim& claim, bool has_offsets = false);
+// Whether its transaction has added a group, but no offset of it.
+bool awaits_offsets(const Node& node, std::string_view id);
 
 }  // namespace mortar::kafka

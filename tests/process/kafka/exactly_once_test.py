@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Real clients copy a topic in transactions, while they and the leader are killed. usage: exactly_once_test.py BIN [TEST...]"""
 
-from kafka_case import KafkaCase, main
+import threading
+
+from confluent_case import ConfluentCase, kafka
+from kafka_case import PATIENCE_S, main
 
 STEP_COUNT = 600
 
 
-class ExactlyOnce(KafkaCase):
+class ExactlyOnce(ConfluentCase):
     def copy(self, client, *settings):
         cluster = self.start(3, kafka_initial_rebalance_delay_ms=0, kafka_consumer_session_timeout_ms=6000, kafka_consumer_heartbeat_interval_ms=500)
         for topic in "in", "out":
@@ -34,6 +37,27 @@ class ExactlyOnce(KafkaCase):
         self.assertEqual(sorted(self.read_topic("out").split()), values)
         self.assertEqual(sorted(cluster.cli("consume", "out", "--from", "earliest").split()), values)
         self.assertGreater(len(self.read_topic("out", "-X", "isolation.level=read_uncommitted").split()), len(values))
+
+    def test_librdkafka_new_coordinator(self):
+        """It has dropped the dead broker from its metadata, but still has it as the group's coordinator."""
+        self.start(3).create_topic("t")
+        producer = kafka.Producer(self.config({"transactional_id": "app", "transaction_timeout_ms": 600_000}))
+        group = self.consumer().consumer_group_metadata()
+
+        def commit(*offsets):
+            producer.begin_transaction()
+            producer.produce("t", b"v")
+            for offset in offsets:
+                producer.send_offsets_to_transaction([kafka.TopicPartition("t", 0, offset)], group)
+            producer.commit_transaction(PATIENCE_S)
+
+        producer.init_transactions(PATIENCE_S)
+        commit(1)
+        self.cluster.leader().kill()
+        commit()
+        # The call ignores its timeout.
+        threading.Thread(target=commit, args=[2], daemon=True).start()
+        self.wait_until(lambda: self.cluster.cli("consume", "t") == "v\n" * 3, "the last commit")
 
     def test_java4(self):
         self.copy("java4", "group.instance.id=one")

@@ -14,8 +14,11 @@ namespace {
 
 // A waiting READ polls, because it may watch a thousand partitions and must also notice the end of the term.
 constexpr Duration READ_POLL_INTERVAL = milliseconds(10);
-// Gaps do not fill a result, and a long series of them must not outlast the request.
-constexpr std::size_t READ_GAPS_IN_A_ROW_MAX = 64;
+// Gaps do not fill a result, and reading them must not outlast the request. It ends after so many steps with gaps in one partition,
+// or between two partitions, once it is late and has passed many sequences.
+constexpr std::size_t READ_GAP_STEPS_MAX = 64;
+constexpr Duration READ_LATE_AFTER = milliseconds(250);
+constexpr std::uint64_t READ_MANY_SKIPPED_COUNT = 1024;
 // Read and copied before others get their turn.
 constexpr std::uint64_t READ_STEP_BYTES = 128u << 10;
 // How much of a partition a search for its last messages reads to find gaps. Beyond that it counts sequences.
@@ -145,8 +148,14 @@ Result<std::vector<ReadPosition>> TopicReader::read(Fiber& fiber, const ReadRequ
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
     std::vector<ReadPosition> positions = request.positions;
     while (true) {
+        std::uint64_t passed_count = 0;
         for (ReadPosition& position : positions) {
+            const Sequence from = position.sequence;
             if (!MORTAR_TRY(read_partition(fiber, request, position, result))) break;
+            passed_count += sequence_distance(from, position.sequence);
+            if (passed_count > result.count() + READ_MANY_SKIPPED_COUNT &&
+                env_.clock.now() - READ_LATE_AFTER > deadline)
+                break;
         }
         const bool has_moved = !std::ranges::equal(
             positions, request.positions, {}, &ReadPosition::sequence, &ReadPosition::sequence);
@@ -163,7 +172,7 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
     const std::size_t bytes_max = request.bytes_max;
     const std::size_t count_before = result.count();
     MORTAR_ASSERT(count_before < count_max);
-    std::size_t gaps_in_a_row = 0;
+    std::size_t gap_step_count = 0;
     while (true) {
         const Sequence from = position.sequence;
         const Sequence stable = MORTAR_TRY(view_.range_at(request.topic_id, position)).stable;
@@ -188,8 +197,8 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
         }
         if (read->next > position.sequence && !request.passes_gaps) return true;
         position.sequence = read->next;
-        gaps_in_a_row = read->is_gap() ? gaps_in_a_row + 1 : 0;
-        if (gaps_in_a_row == READ_GAPS_IN_A_ROW_MAX) return false;
+        const bool has_gap = sequence_distance(from, read->next) > read->records.size();
+        if (has_gap && ++gap_step_count == READ_GAP_STEPS_MAX) return false;
         env_.scheduler.yield(fiber);
     }
 }

@@ -111,6 +111,19 @@ TEST_F(TopicReading, only_a_client_that_knows_gaps_passes_them) {
     });
 }
 
+TEST_F(TopicReading, a_read_ends_early_among_many_gaps) {
+    run([&] {
+        for (int message = 0; message < 3; ++message) {
+            for (int gap = 0; gap < 60; ++gap)
+                append(RecordKind::GAP, 5, {});
+            add_native(1);
+        }
+        const Sequence next = read_from(1, true).value();
+        EXPECT_GT(next, Sequence(301));
+        EXPECT_LT(next, last());
+    });
+}
+
 TEST(EventTimeIndex, forgets_truncated_and_trimmed_records) {
     EventTimeIndex index;
     Record record;

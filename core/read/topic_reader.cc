@@ -55,6 +55,18 @@ Sequence last_wanted(const TopicView::Range& range, Sequence from, std::uint64_t
     return from.plus(std::min(count_max - 1, sequence_distance(from, range.last)));
 }
 
+// From 0.
+Result<Sequence> nth_message(Fiber& fiber, MessageReader& messages, PartitionKey key,
+                             const Record& batch, std::uint64_t index) {
+    Sequence found = batch.sequence;
+    const auto visit = [&](Sequence sequence, std::int64_t) {
+        found = sequence;
+        return index-- > 0;
+    };
+    MORTAR_TRY(messages.visit_times(fiber, key, batch, visit));
+    return found;
+}
+
 }  // namespace
 
 Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const LocateRequest& request) {
@@ -103,12 +115,16 @@ Result<Sequence> TopicReader::start_of_last(Fiber& fiber, PartitionKey key, std:
         Sequence start(end.value - count);
         if (count == 0 || !view_.may_have_gaps()) return start;
         count = 0;
+        StoredRecords oldest;  // its first record is a batch that begins before `start`
         for (Sequence next = start; next < end && scanned_bytes < LAST_SCAN_BYTES_MAX;) {
             const Result<StoredRecords> batch =
                 read_records(fiber, key.topic_id, {key.partition, next},
                              sequence_distance(next, end), READ_STEP_BYTES, Visibility::COMMITTED);
             if (batch.is(ErrorCode::OUT_OF_RANGE)) break;
             if (!batch.ok()) return batch.error();
+            if (const Record& head = batch->records.front();
+                head.kind == RecordKind::KAFKA_BATCH && head.sequence < start)
+                oldest = *batch;
             for (const Record& record : batch->records) {
                 const Sequence stop = std::min(end, record.last().next());
                 count += sequence_distance(next, stop) -
@@ -120,6 +136,15 @@ Result<Sequence> TopicReader::start_of_last(Fiber& fiber, PartitionKey key, std:
             env_.scheduler.yield_if_due(fiber);
         }
         end = start;
+        if (count == 0 || oldest.records.empty()) continue;
+        // A sparse batch can span billions of sequences, so it is not passed in steps.
+        const Record& batch = oldest.records.front();
+        const std::uint64_t held =
+            MORTAR_TRY(count_messages(fiber, key, batch, batch.sequence, end));
+        const std::uint64_t taken = std::min(count, held);
+        count -= taken;
+        end = count > 0 ? batch.sequence
+                        : MORTAR_TRY(nth_message(fiber, messages_, key, batch, held - taken));
     }
 }
 

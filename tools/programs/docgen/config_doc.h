@@ -98,8 +98,6 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 ## Development mode
 
 `mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
-The admin port is two above the client port, the WebSocket port three, and with `--kafka` the Kafka port four. A host other than loopback needs a token,
-or `--allow-anonymous`, which gives anyone all rights.
 
 ## Tokens and keys
 

@@ -24,6 +24,7 @@ constexpr std::string_view HELP = R"(usage: mortarmq-dump [--values] FILE|DATA_D
 Prints MortarMQ files as text and verifies their checksums. It never modifies a file. The files of a
 running broker may end in a partly written batch. Each message is a `record` line. Messages that are
 stored together follow a `batch` line and repeat its offset and bytes. A `gap` has no messages.
+A `chunk` holds what compaction kept of topic T; it is in the topic named $compacted.T.
 
   DATA_DIR    the data directory of a broker that is not running. Prints each log with the records
               that are only in the journal, and checks that no log ends before it should.

@@ -25,7 +25,8 @@ class BatchReplication : public testing::ClusterApp {
         EXPECT_TRUE(client::manage(*fiber, env, link(), topic, {action}, NEVER).ok());
     }
     // All nodes have sequence 1. Node 0 stops with the batches 2..21 and 22..41, which no other node has.
-    void diverge() {
+    // writes_apart: a large message follows each, so that they reach the segment in separate writes.
+    void diverge(bool writes_apart = false) {
         client::Producer doomed(env, link_options("doomed"), {.idempotent = false});
         doomed.start();
         send_batch(doomed, "shared", 1);
@@ -37,6 +38,7 @@ class BatchReplication : public testing::ClusterApp {
                                world.network().break_path(*nodes[0], *nodes[2], blocked)};
         for (const char* value : {"first lost", "second lost"}) {
             send_batch(doomed, value, 20);
+            if (writes_apart) send_batch(doomed, std::string(64U << 10, 'x'), 1);
             pause(milliseconds(50));
         }
         brokers[0]->stop();
@@ -76,6 +78,22 @@ class BatchReplication : public testing::ClusterApp {
         EXPECT_EQ(brokers[0]->replica_status().quorum_state, QuorumState::HEALTHY);
         EXPECT_EQ(read_values({}), expected);
     }
+    void repair_diverged_log(bool writes_apart) {
+        run(1, [&] {
+            diverge(writes_apart);
+            publish_batch("connects", 1);
+            publish_batch("kept", 50);
+            elect_again();
+            EXPECT_TRUE(holds_batch(1, "kept"));
+            for (const char* value : {"shared", "first lost"}) {
+                const auto [path, offset] = find_stored(0, value).value();
+                EXPECT_TRUE(nodes[0]->disk().flip_bit(path, offset, 0));
+            }
+            outside([&] { restart(0); });
+            expect_node_0_to_serve_all();
+        });
+        EXPECT_EQ(count_lines("log_repaired"), 1u);
+    }
 
     Values expected;
 };
@@ -94,21 +112,13 @@ TEST_F(BatchReplication, adopts_a_start_inside_a_diverged_batch) {
     EXPECT_EQ(count_lines("log_start_adopted"), 1u);
 }
 
+TEST_F(BatchReplication, repairs_a_corrupt_end_with_a_longer_batch_of_the_source) {
+    repair_diverged_log(false);
+}
+
+// After corruption, a scan finds only the records of a later write.
 TEST_F(BatchReplication, repairs_corrupt_records_that_end_inside_a_batch_of_the_source) {
-    run(1, [&] {
-        diverge();
-        publish_batch("connects", 1);
-        publish_batch("kept", 50);
-        elect_again();
-        EXPECT_TRUE(holds_batch(1, "kept"));
-        for (const char* value : {"shared", "first lost"}) {
-            const auto [path, offset] = find_stored(0, value).value();
-            EXPECT_TRUE(nodes[0]->disk().flip_bit(path, offset, 0));
-        }
-        outside([&] { restart(0); });
-        expect_node_0_to_serve_all();
-    });
-    EXPECT_EQ(count_lines("log_repaired"), 1u);
+    repair_diverged_log(true);
 }
 
 TEST_F(BatchReplication, sends_no_batch_to_an_older_release) {

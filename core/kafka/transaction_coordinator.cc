@@ -98,8 +98,8 @@ TransactionCoordinator::Admitted TransactionCoordinator::admit(const ProducerCla
         if (partitions_.find_open(key, claim.producer.id) != nullptr)
             return {Code::CONCURRENT_TRANSACTIONS};
     }
-    if (entry.stored.outcome()) return {};
-    return {Code::NONE, entry.stored};
+    if (entry.joined.outcome()) return {};
+    return {Code::NONE, entry.joined};
 }
 
 Code TransactionCoordinator::join(std::string_view id, PartitionKey key, Joining joining) {

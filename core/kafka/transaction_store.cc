@@ -57,7 +57,9 @@ Stored TransactionStore::replace(std::string_view id, Transaction next) {
 Stored TransactionStore::add(std::string_view id, Participants added) {
     if (at(id).state == Transaction::State::ONGOING) {
         const auto age_ms = static_cast<std::uint64_t>(age_of(id).to_ms());
-        return append(id, addition_record(id, age_ms, added));
+        Stored stored = append(id, addition_record(id, age_ms, added));
+        if (!stored.outcome() && !added.partitions.empty()) entry(id).joined = stored;
+        return stored;
     }
     Transaction next = at(id);
     next.begin(static_cast<std::int64_t>(env_.clock.recent_wall_unix_ms()), std::move(added));
@@ -97,7 +99,6 @@ bool TransactionStore::try_to_erase(std::string_view id) {
 
 Stored TransactionStore::append(std::string_view id, ByteSpan record) {
     Stored stored = log_.append(record);
-    if (!stored.outcome()) entry(id).stored = stored;
     recharge(id);
     return stored;
 }
@@ -105,7 +106,7 @@ Stored TransactionStore::append(std::string_view id, ByteSpan record) {
 void TransactionStore::on_new_state(std::string_view id, const Stored& stored) {
     const Transaction& transaction = at(id);
     Entry& changed = entries_[std::string(id)];
-    changed.stored = changed.stated = stored;
+    changed.joined = changed.stated = stored;
     changed.measured_since = env_.clock.now();
     const auto age_ms = std::min<std::uint64_t>(transaction.age_ms, UINT32_MAX);
     changed.since = changed.measured_since - milliseconds(static_cast<std::int64_t>(age_ms));

@@ -1,6 +1,6 @@
 // TransactionStore holds the transactional ids for one term of a leader. It writes their changes to the offsets topic, charges their
 // memory, measures their ages, and says when each needs attention.
-// Shape:    table() includes records that are not committed yet; Entry::stored tells when they are. Everything but open needs
+// Shape:    table() includes records that are not committed yet; the tickets in Entry tell when they are. Everything but open needs
 //           is_open, and its results are valid until the next suspension.
 // Errors:   a refusal decides the ticket at once, and changes nothing.
 // Suspends: open, wait_until_due.
@@ -26,8 +26,8 @@ struct TransactionOptions {
 class TransactionStore {
   public:
     struct Entry {
-        Stored stored = Stored::decided({});  // its last record
-        Stored stated = stored;               // the last one that changed its state
+        Stored stated = Stored::decided({});  // the last record that changed its state
+        Stored joined = stated;               // that, or a later one that added a partition
         // Leaders add up the time that each has measured itself, so no wall clock is involved.
         MonoTime since;
         MonoTime measured_since;  // by this leader

@@ -7,13 +7,14 @@ import time
 
 import install_clients
 from group_case import GroupCase
-from kafka_case import main
+from kafka_case import BIN, main
 
 # isort: split
 from batches import TRANSACTIONAL, batch
 from connection import CLOSED
 from log_requests import one, only_partition
 from schemas import ERRORS
+from slow_cluster import HANG_MS, SlowCluster
 
 DENIED = "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"
 INVALID_COMMIT_OFFSET_SIZE = ERRORS.get(28, 28)
@@ -221,6 +222,34 @@ class Slow(TransactionCase):
         producer = self.begin()
         tool("forceTerminateTransaction --transactionalId app")
         self.assertEqual((self.visible(), self.end(producer)), (["later"] * 4, "PRODUCER_FENCED"))
+
+
+class HangingSyncs(TransactionCase):
+    def start(self, count=1, **settings):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "cluster", count, **settings))
+        self.cluster.token = ""
+        self.cluster.start()
+
+    def test_batches_do_not_wait_for_the_record_of_an_age(self):
+        self.start()
+        self.cluster.cli("topics", "create", "x", "--set", "message.timestamp.type=LogAppendTime")
+        self.client = self.connect()
+
+        def appends_during_a_sync():
+            producer = self.init()
+            self.produce(producer, "x", "first")
+            self.cluster.delay_syncs(HANG_MS)
+            time.sleep(0.6)
+            for sequence in 1, 2:
+                records = batch([{"value": b"v"}], attributes=TRANSACTIONAL, producer=producer["producer"], epoch=producer["epoch"], sequence=sequence)
+                self.client.send("Produce", 12, transactional_id="app", topics=one("x", records=records))
+            time.sleep(0.6)
+            latest_ms = time.time() * 1000 - 100
+            self.cluster.delay_syncs(0)
+            _, last = self.client.receive(), self.client.receive()
+            return 0 < only_partition(last)["append_time"] < latest_ms
+
+        self.wait_until(appends_during_a_sync, "pipelined batches")
 
 
 if __name__ == "__main__":

@@ -9,6 +9,8 @@ constexpr std::int16_t FIRST_END_THAT_BUMPS = 5;
 // The first versions that know PRODUCER_FENCED: of InitProducerId, and of the others.
 constexpr std::int16_t FIRST_INIT_WITH_FENCED = 4;
 constexpr std::int16_t FIRST_WITH_FENCED = 2;
+constexpr Duration END_RETRY_TIME_MAX = seconds(8);
+constexpr Duration END_RETRY_INTERVAL = milliseconds(50);
 
 Code as_known_to(const Call& call, Code code, std::int16_t first_with_fenced = FIRST_WITH_FENCED) {
     return code == Code::PRODUCER_FENCED && call.version < first_with_fenced
@@ -23,6 +25,15 @@ TransactionCoordinator::Outcome init_transactional(const Call& call, const Produ
     if (timeout_ms <= 0 || milliseconds(timeout_ms) > coordinator->options().timeout_max)
         return {Code::INVALID_TRANSACTION_TIMEOUT};
     return coordinator->init(call.fiber, claim, timeout_ms, call.access.principal().token_id.value);
+}
+
+EndTxnResponse try_to_end(Call& call, const EndTxnRequest& request) {
+    const auto [opened, coordinator] = open_transaction(call, request.claim);
+    if (opened != Code::NONE) return {opened};
+    const Transaction::Ending ending{request.commits, call.version >= FIRST_END_THAT_BUMPS};
+    if (!ending.bumps_epoch && close_if_superseded(call, *coordinator, request.claim)) return {};
+    const auto [code, producer] = coordinator->end(call.fiber, request.claim, ending);
+    return {as_known_to(call, code), producer};
 }
 
 }  // namespace
@@ -80,13 +91,20 @@ AddOffsetsToTxnResponse serve(Call& call, const AddOffsetsToTxnRequest& request)
     return {as_known_to(call, coordinator->add(call.fiber, request.claim, std::move(added)))};
 }
 
+// KafkaJS does not retry, so a short stall would look like the failure of a transaction that then commits.
 EndTxnResponse serve(Call& call, const EndTxnRequest& request) {
-    const auto [opened, coordinator] = open_transaction(call, request.claim);
-    if (opened != Code::NONE) return {opened};
-    const Transaction::Ending ending{request.commits, call.version >= FIRST_END_THAT_BUMPS};
-    if (!ending.bumps_epoch && close_if_superseded(call, *coordinator, request.claim)) return {};
-    const auto [code, producer] = coordinator->end(call.fiber, request.claim, ending);
-    return {as_known_to(call, code), producer};
+    Env& env = call.node.env;
+    const MonoTime deadline = env.clock.recent() + END_RETRY_TIME_MAX;
+    // It keeps all attempts in one term, which knows if the producer has moved on to another connection.
+    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    while (true) {
+        const EndTxnResponse response = try_to_end(call, request);
+        const bool is_unavailable = response.code == Code::COORDINATOR_NOT_AVAILABLE ||
+                                    response.code == Code::COORDINATOR_LOAD_IN_PROGRESS;
+        if (!is_unavailable || !term.ok() || !call.node.terms.enter().ok()) return response;
+        const MonoTime next = env.clock.now() + END_RETRY_INTERVAL;
+        if (next > deadline || !env.scheduler.sleep_until(call.fiber, next).ok()) return response;
+    }
 }
 
 }  // namespace mortar::kafka

@@ -3,6 +3,9 @@
 namespace mortar::kafka {
 namespace {
 
+// Kafka responds before it writes markers, so some clients do not expect to repeat a request for their sake.
+constexpr Duration MARKER_WAIT_MAX = seconds(8);
+
 Code await_record(Fiber& fiber, const Stored& stored) {
     const Result<void> result = wait_stored(fiber, stored);
     return result.ok() ? Code::NONE : coordinator_code(result.error());
@@ -26,7 +29,7 @@ void TransactionCoordinator::start(Group& fibers) {
 }
 
 Code TransactionCoordinator::open(Fiber& fiber, std::string_view id) {
-    const MonoTime deadline = env_.clock.now() + QUORUM_TIMEOUT;
+    const MonoTime deadline = env_.clock.now() + MARKER_WAIT_MAX;
     while (true) {
         Code code = store_.open(fiber, OffsetLog::Use::READ);
         if (code != Code::NONE || store_.table().find(id) == nullptr) return code;

@@ -251,6 +251,21 @@ class HangingSyncs(TransactionCase):
 
         self.wait_until(appends_during_a_sync, "pipelined batches")
 
+    def test_a_commit_outlasts_slow_syncs_of_its_decision_and_its_marker(self):
+        self.start()
+        self.cluster.cli("topics", "create", "x")
+        self.client = self.connect()
+
+        def commits_at_the_first_request():
+            self.cluster.delay_syncs(0)
+            producer = self.init()
+            self.produce(producer, "x", "v")
+            self.cluster.delay_syncs(2500)
+            return self.client.call("EndTxn", 1, commit=True, **producer)["error"] == "NONE"
+
+        self.wait_until(commits_at_the_first_request, "a commit")
+        self.assertIn("v", self.cluster.cli("consume", "x"))
+
 
 if __name__ == "__main__":
     main()

@@ -1,5 +1,7 @@
 #include "core/compact/step_queue.h"
 
+#include <algorithm>
+
 #include "core/compact/pass_state.h"
 #include "core/fiber/deadline.h"
 #include "core/produce/publish.h"
@@ -10,8 +12,10 @@ namespace {
 // Together they fit in a mutation.
 constexpr std::size_t QUEUED_STEP_COUNT_MAX = 128;
 constexpr std::size_t QUEUED_TICK_COUNT_MAX = 2048;
-// Producers' records queue behind these.
-constexpr std::uint64_t SENT_CHUNK_BYTES_MAX = 2U << 20;
+// Producers' records queue behind the chunks in flight.
+constexpr std::uint64_t CHUNK_WINDOW_BYTES_MIN = 64U << 10;
+constexpr std::uint64_t CHUNK_WINDOW_BYTES_MAX = 2U << 20;
+constexpr Duration CHUNK_QUEUE_DELAY_MAX = milliseconds(50);
 constexpr Duration CHUNK_COMMIT_WAIT = seconds(10);
 // Followers refuse records within the metadata's reserve, and a step may end with a record of the largest size.
 constexpr std::uint64_t COMPACTION_FREE_BYTES_MIN = METADATA_SPACE_RESERVE_BYTES + RECORD_BYTES_MAX;
@@ -52,7 +56,7 @@ Result<void> StepQueue::append(Fiber& fiber, PartitionKey source, const Record& 
     MORTAR_ASSERT(is_next);
     add(source, before, state);
     const std::uint64_t bytes = record_bytes(chunk);
-    sent_.push_back({source, state.pass_last, bytes});
+    sent_.push_back({source, state.pass_last, bytes, parts_.env.clock.now(), produced_bytes()});
     sent_bytes_ += bytes;
     room_bytes_ = std::max(room_bytes_.value_or(0), bytes) - bytes;
     parts_.stats.written_bytes += bytes;
@@ -93,11 +97,12 @@ Result<void> StepQueue::reserve_space(Fiber& fiber) {
 
 Result<void> StepQueue::wait_for_turn(Fiber& fiber) {
     const MonoTime deadline = deadline_after(parts_.env.clock, CHUNK_COMMIT_WAIT);
-    for (; sent_bytes_ >= SENT_CHUNK_BYTES_MAX; sent_.pop_front()) {
+    for (; sent_bytes_ >= window_bytes_; sent_.pop_front()) {
         const SentChunk& oldest = sent_.front();
         sent_bytes_ -= oldest.bytes;
         // The failure may be another partition's. The step ends, and its commit reports it.
         if (!wait_committed(fiber, oldest.source, oldest.sequence, deadline).ok()) room_bytes_ = 0;
+        adjust_window(oldest);
     }
     // While a follower catches up, chunks are throttled like messages.
     if (const MonoTime held = parts_.produce_pace.held_until(); held > parts_.env.clock.now())
@@ -106,6 +111,24 @@ Result<void> StepQueue::wait_for_turn(Fiber& fiber) {
         MORTAR_TRY(pause(fiber));
     if (fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
     return {};
+}
+
+// A step's first chunk has no other before it, so it shows what a commit takes. Others may also wait for a sync that is under
+// way. Any more delay means that they fill a link or a disk.
+void StepQueue::adjust_window(const SentChunk& committed) {
+    const Duration latency = parts_.env.clock.now() - committed.sent_at;
+    const Duration fastest = std::min(latency, fastest_commit_.value_or(latency));
+    fastest_commit_ = fastest;
+    const std::uint64_t wanted = latency > fastest * 2 + CHUNK_QUEUE_DELAY_MAX
+                                     ? window_bytes_ - std::min(window_bytes_, committed.bytes / 2)
+                                     : window_bytes_ + committed.bytes / 2;
+    // Producers that cause the delay themselves must not starve compaction.
+    window_bytes_ = std::clamp(std::max(wanted, produced_bytes() - committed.produced_bytes),
+                               CHUNK_WINDOW_BYTES_MIN, CHUNK_WINDOW_BYTES_MAX);
+}
+
+std::uint64_t StepQueue::produced_bytes() const {
+    return parts_.produce_pace.appended_bytes() - parts_.stats.written_bytes;
 }
 
 Result<void> StepQueue::wait_committed(Fiber& fiber, PartitionKey source, Sequence chunk,
@@ -140,6 +163,7 @@ Result<void> StepQueue::commit(Fiber& fiber) {
     ticks_.clear();
     sent_.clear();
     sent_bytes_ = 0;
+    fastest_commit_.reset();
     room_bytes_.reset();
     return {};
 }

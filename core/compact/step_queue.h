@@ -47,9 +47,13 @@ class StepQueue {
         PartitionKey source;
         Sequence sequence;
         std::uint64_t bytes = 0;
+        MonoTime sent_at;
+        std::uint64_t produced_bytes = 0;  // until then
     };
 
     Result<void> wait_for_turn(Fiber& fiber);
+    void adjust_window(const SentChunk& committed);
+    std::uint64_t produced_bytes() const;
     Result<void> wait_committed(Fiber& fiber, PartitionKey source, Sequence chunk,
                                 MonoTime deadline);
     Result<void> prepare(Fiber& fiber, PartitionKey source, Step& step, MonoTime deadline);
@@ -67,6 +71,8 @@ class StepQueue {
     std::set<TopicId> ticks_;
     std::deque<SentChunk> sent_;  // not known to be committed
     std::uint64_t sent_bytes_ = 0;
+    std::uint64_t window_bytes_ = 256U << 10;  // the limit of sent_bytes_
+    std::optional<Duration> fastest_commit_;   // of a chunk in the current step
     std::optional<std::uint64_t> room_bytes_;  // what the current step may still write
     bool lacks_space_ = false;
     Event backup_ended_;

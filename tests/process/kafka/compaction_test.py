@@ -11,6 +11,7 @@ from pathlib import Path
 
 from kafka_case import BIN, KafkaCase, main
 from local_cluster import bytes_in
+from slow_cluster import SlowCluster
 
 sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
 from batches import batch, record
@@ -171,6 +172,22 @@ class Slow(CompactionCase):
         for name in names:
             self.wait_until(lambda name=name: "old" not in self.read_topic(name), "all partitions")
             self.assertEqual(sorted(self.read_topic(name).split()), ["new"] * partition_count + ["value"] * partition_count)
+
+    def test_a_pass_leaves_room_for_producers_on_slow_links(self):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "cluster")).start()
+        for name in ("t", "other"):
+            self.cluster.cli("topics", "create", name, "--partitions", 1)
+        self.write([(index, "x" * 10_000) for index in range(1200)], "-X", "batch.size=65536")
+        self.cluster.shape_links(mbit_per_s=4)
+        self.configure(COMPACT, AT_ONCE)
+        self.wait_until(lambda: self.metric("written_bytes_total") > 2 * MIB, "a pass")
+
+        def bytes_copied_during_a_commit():
+            before = self.metric("written_bytes_total")
+            sent = self.send(one("other", records=batch()))
+            after = self.metric("written_bytes_total")
+            return after - before if only_partition(sent)["error"] == "NONE" and after > before else float("inf")
+        self.assertLess(min(bytes_copied_during_a_commit() for _ in range(3)), MIB)
 
     def test_a_huge_batch_is_filtered_in_little_memory(self):
         self.start().create_topic("t")

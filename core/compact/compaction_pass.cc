@@ -8,6 +8,8 @@ namespace mortar {
 namespace {
 
 constexpr std::uint64_t CHUNKS_PER_READ = 8;
+// Readers decode and cache whole chunks, and a small record then takes many times its size.
+constexpr std::size_t FULL_CHUNK_RECORD_COUNT = 512;
 // Where little survives, a step ends by what it frees.
 constexpr std::uint64_t FREED_BYTES_PER_STEP_BYTE = 8;
 constexpr Duration READ_KIB_COST = nanoseconds(400);
@@ -117,7 +119,8 @@ Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
 
     const bool overflows =
         chunk_.bytes() > 0 && !survivors.empty() &&
-        chunk_.bytes() + total_record_bytes(survivors) > parts_.options.chunk_bytes;
+        (chunk_record_count_ >= FULL_CHUNK_RECORD_COUNT ||
+         chunk_.bytes() + total_record_bytes(survivors) > parts_.options.chunk_bytes);
     if (has_begun_chunk_ &&
         (overflows || record.leader_epoch != head_.leader_epoch || is_switch_due()))
         MORTAR_TRY(end_chunk(fiber, Sequence(record.sequence.value - 1)));
@@ -126,6 +129,7 @@ Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
     head_.last_tombstone = std::max(head_.last_tombstone, last_tombstone);
     for (const Record& survivor : survivors)
         chunk_.add(survivor);
+    chunk_record_count_ += survivors.size();
     unswitched_bytes_ += record_bytes(record);
     parts_.stats.removed_count += kept_.flags.size() - kept_.count;
     return {};
@@ -151,6 +155,7 @@ Result<void> CompactionPass::end_chunk(Fiber& fiber, Sequence last) {
     head_.first = last.next();
     head_.last_tombstone = {};
     chunk_.reset(head_.first);
+    chunk_record_count_ = 0;
     if (last < head_.pass_end && (steps_.is_full() || is_switch_due())) {
         unswitched_bytes_ = 0;
         MORTAR_TRY(steps_.commit(fiber));

@@ -61,6 +61,7 @@ class CompactionPass {
     RecordFilter filter_;
     ChunkHead head_;  // of the chunk being written
     ChunkWriter chunk_;
+    std::size_t chunk_record_count_ = 0;
     bool has_begun_chunk_ = false;
     Sequence visible_first_;
     std::uint64_t unswitched_bytes_ = 0;  // of the source

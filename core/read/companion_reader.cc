@@ -10,6 +10,8 @@ namespace {
 constexpr std::size_t SEEN_CHUNK_COUNT_MAX = 32'768;
 // A result is copied if it would keep so many times its size in memory.
 constexpr std::size_t PINNED_FACTOR_MAX = 4;
+// For a reader that wants fewer. More would push the other partitions out of the cache.
+constexpr std::uint64_t DECODED_AHEAD_COUNT = 256;
 
 Error missing_chunk(const PassPlace& place) {
     return make_error(ErrorCode::QUORUM_LOST,
@@ -85,6 +87,8 @@ Result<CompanionReader::Decoded> CompanionReader::load(Fiber& fiber, const PassP
         remember(place.log, head, chunk.sequence);
         MORTAR_TRY(tile_chunk(chunk, batch));
         next = head.last.next();
+        // Every other record may be a gap.
+        if (batch.records.size() / 2 >= std::max(wanted.count_max, DECODED_AHEAD_COUNT)) break;
     }
     if (batch.records.empty()) return missing_chunk(place);
     return Decoded{{place.log, place.pass, Sequence(next.value - 1)}, std::move(batch)};

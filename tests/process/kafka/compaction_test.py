@@ -59,6 +59,12 @@ class CompactionCase(KafkaCase):
         found = re.search(rf"^mortarmq_compaction_{name}\S* (\d+)", self.cluster.leader().request("/metrics")[2], re.MULTILINE)
         return int(found[1]) if found else 0
 
+    def stop_and_dump(self):
+        [node] = self.cluster.nodes
+        node.process.terminate()
+        self.assertEqual(node.process.wait(), 0)
+        return self.run_program(BIN / "mortarmq-dump", node.data)
+
     def send(self, topics):
         client = Connection(int(self.cluster.leader().kafka.split(":")[1]), set())
         self.addCleanup(client.close)
@@ -79,10 +85,7 @@ class Quick(CompactionCase):
         self.await_rows(expected)
         sequences = self.cluster.cli("consume", "t", "--group", "g", "--count", len(expected), "--format", r"%s\n").split()
         self.assertEqual(sequences, [str(int(row[2]) + 1) for row in expected])
-        [node] = self.cluster.nodes
-        node.process.terminate()
-        self.assertEqual(node.process.wait(), 0)
-        self.assertRegex(self.run_program(BIN / "mortarmq-dump", node.data), r"chunk .* pass=1 first=1 .*\nrecord .* sequence=1 ")
+        self.assertRegex(self.stop_and_dump(), r"chunk .* pass=1 first=1 .*\nrecord .* sequence=1 ")
 
 
 class Slow(CompactionCase):
@@ -188,6 +191,17 @@ class Slow(CompactionCase):
             after = self.metric("written_bytes_total")
             return after - before if only_partition(sent)["error"] == "NONE" and after > before else float("inf")
         self.assertLess(min(bytes_copied_during_a_commit() for _ in range(3)), MIB)
+
+    def test_tiny_messages_are_spread_over_chunks(self):
+        self.start().create_topic("t")
+        self.cluster.cli("produce", "t", "--key-sep", ":", "--outstanding", 100, given="".join(f"{index // 2}:v\n" for index in range(8000)))
+        self.write_end()
+        expected = latest(self.rows())
+        self.configure(COMPACT, AT_ONCE)
+        self.await_rows(expected)
+        offsets = self.cluster.cli("consume", "t", "--group", "g", "--count", len(expected), "--format", r"%o\n").split()
+        self.assertEqual(offsets, [row[2] for row in expected])
+        self.assertGreaterEqual(self.stop_and_dump().count("\nchunk "), 7)
 
     def test_a_huge_batch_is_filtered_in_little_memory(self):
         self.start().create_topic("t")

@@ -15,9 +15,11 @@ constexpr std::size_t VISITS_PER_INTERVAL = 2048;
 // A new leader ticks often, so that even frequent failovers lose only a part of the time.
 constexpr std::int64_t TICKS_PER_TENURE = 4;
 constexpr std::int64_t TICK_INTERVALS_MAX = 60;
-// A short delete.retention.ms must not keep a large partition in compaction all the time.
+// A short delete.retention.ms or max.compaction.lag.ms must not keep a large partition in compaction all the time.
 constexpr std::int64_t REST_PER_PASS_TIME = 8;
 constexpr Duration REST_PER_KIB = microseconds(100);
+// A backlog of this share of the compacted bytes ends the rest.
+constexpr std::uint64_t URGENT_BACKLOG_DIVISOR = 8;
 // Elections and repairs cause a few.
 constexpr int REPORTED_FAILURE_COUNT = 5;
 
@@ -181,8 +183,11 @@ std::optional<PassPlan> Compactor::plan_pass(const Topic& topic, const Partition
     const CompactionBacklog backlog = backlog_of(parts_, topic, settings, partition);
     const Sequence expired =
         expired_tombstones(state, clocks_.now_ms(topic), settings.delete_retention_ms);
-    const bool has_backlog = backlog.is_due && backlog.limit != history.reached_limit;
-    const bool has_expired = expired > Sequence(0) && parts_.env.clock.now() >= history.rested_at;
+    const bool has_rested = parts_.env.clock.now() >= history.rested_at;
+    const bool has_backlog = backlog.is_due && backlog.limit != history.reached_limit &&
+                             (has_rested || dirty_bytes_of(topic, partition, backlog.limit) >=
+                                                state.pass_bytes / URGENT_BACKLOG_DIVISOR);
+    const bool has_expired = expired > Sequence(0) && has_rested;
     if (!has_backlog && !has_expired) return std::nullopt;
     MORTAR_SOMETIMES(has_expired, "compaction: tombstones have expired");
     return PassPlan{key, state, std::max(backlog.limit, state.log_through), expired};
@@ -203,6 +208,7 @@ Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
     history.rested_at = now + std::min((now - began) * REST_PER_PASS_TIME, REST_PER_KIB * read_kib);
     if (MORTAR_TRY(outcome) == CompactionPass::Outcome::MAP_FILLED) {
         is_behind_ = true;
+        history.rested_at = now;
     } else {
         history.reached_limit = plan.limit;
     }

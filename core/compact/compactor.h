@@ -25,7 +25,7 @@ class Compactor final : public CompactionStatus {
   private:
     struct History {
         Sequence reached_limit;  // of the last pass; the rest up to it is part of a record
-        MonoTime rested_at;      // until then, expired tombstones alone start no pass
+        MonoTime rested_at;      // until then, only a large backlog starts a pass
     };
     struct Failure {
         int count = 0;  // in a row

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 import zlib
 from pathlib import Path
 
@@ -202,6 +203,26 @@ class Slow(CompactionCase):
         offsets = self.cluster.cli("consume", "t", "--group", "g", "--count", len(expected), "--format", r"%o\n").split()
         self.assertEqual(offsets, [row[2] for row in expected])
         self.assertGreaterEqual(self.stop_and_dump().count("\nchunk "), 7)
+
+    def test_a_small_backlog_waits_after_a_large_pass(self):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "cluster", 1)).start()
+        self.cluster.cli("topics", "create", "t", "--partitions", 1)
+        self.write([(index, "x" * 100_000) for index in range(400)])
+        self.write_end()
+        self.cluster.delay_syncs(50)
+        unfinished_at = time.monotonic()
+        self.configure(COMPACT, AT_ONCE)
+
+        def has_copied_all():
+            nonlocal unfinished_at
+            now = time.monotonic()
+            if self.metric("written_bytes_total") < 40_000_000:
+                unfinished_at = now
+            return unfinished_at != now
+        self.wait_until(has_copied_all, "the first pass")
+        self.write_end()
+        self.wait_until(lambda: self.metric("written_bytes_total") > 41_000_000, "the second pass")
+        self.assertGreater(time.monotonic() - unfinished_at, 5)
 
     def test_a_huge_batch_is_filtered_in_little_memory(self):
         self.start().create_topic("t")

@@ -76,6 +76,15 @@ def test_nothing(mortarmq_broker):
     pass
 """
 
+VENDORED = """
+import mortarmq
+
+def test_the_own_client_reaches_the_broker(mortarmq_broker):
+    assert mortarmq.__file__.endswith("mortarmq.py")
+    with mortarmq.Client(mortarmq_broker.address) as client:
+        assert client.list_topics() == []
+"""
+
 
 class Pytest(KafkaCase):
     @classmethod
@@ -105,6 +114,14 @@ class Pytest(KafkaCase):
 
     def test_options_and_errors(self):
         self.pytest(OPTIONS, "-Werror", says="5 passed in")
+
+    def test_beside_a_copy_of_the_single_file_client(self):
+        # The working directory is on sys.path before pytest loads its plugins, and the other one only afterwards.
+        for directory in (self.root / "vendor", self.root):
+            directory.mkdir(exist_ok=True)
+            shutil.copy(SOURCE / "tools/python/mortarmq.py", directory)
+            (self.root / "pytest.ini").write_text(f"[pytest]\npythonpath = {directory}\n")
+            self.pytest(VENDORED, says="1 passed in")
 
     def test_it_warns_if_no_fault_struck(self):
         self.pytest(WITHOUT_A_FAULT, says="no fault struck with seed")

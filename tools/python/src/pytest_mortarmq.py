@@ -1,13 +1,23 @@
-"""The fixture `mortarmq_broker`. pytest loads this module when the package is installed."""
+"""The fixture `mortarmq_broker`. pytest loads this module when the package is installed.
+
+It is outside the package, and imports it late, because an application's own mortarmq.py may take that name.
+"""
 
 from __future__ import annotations
 
+import importlib.util
+import sys
 import warnings
-from typing import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING, Iterator, cast
 
 import pytest
 
-from .testing import DEFAULT_FAULTS, Broker, FaultyCluster, Server
+if TYPE_CHECKING:
+    from mortarmq.testing import Server
+
+_PACKAGE_ALIAS = "_installed_mortarmq"
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -26,12 +36,26 @@ def mortarmq_broker(request: pytest.FixtureRequest, tmp_path_factory: pytest.Tem
     server.close()
     # pytest shows these sections only for tests that failed.
     request.node.add_report_section("teardown", "mortarmq", server.report)
-    if isinstance(server, FaultyCluster) and not server.injected_faults:
+    if isinstance(server, _import_testing().FaultyCluster) and not server.injected_faults:
         warnings.warn(f"no fault struck with seed {server.seed}: keep the test busy while is_injecting_faults(), or raise faults_for",
                       stacklevel=1)
 
 
+def _import_testing() -> ModuleType:
+    try:
+        return importlib.import_module("mortarmq.testing")
+    except ModuleNotFoundError:
+        if _PACKAGE_ALIAS not in sys.modules:
+            spec = importlib.util.spec_from_file_location(_PACKAGE_ALIAS, Path(__file__).with_name("mortarmq") / "__init__.py")
+            if spec is None or spec.loader is None:
+                raise
+            sys.modules[_PACKAGE_ALIAS] = package = importlib.util.module_from_spec(spec)
+            spec.loader.exec_module(package)
+        return importlib.import_module(f"{_PACKAGE_ALIAS}.testing")
+
+
 def _start_server(request: pytest.FixtureRequest, directories: pytest.TempPathFactory) -> Server:
+    testing = _import_testing()
     options = {}
     # A test's marker overrides those of its class and module.
     for marker in reversed(list(request.node.iter_markers("mortarmq"))):
@@ -40,11 +64,11 @@ def _start_server(request: pytest.FixtureRequest, directories: pytest.TempPathFa
         options.update(marker.kwargs)
     faults = options.pop("faults", False)
     if not faults:
-        return Broker(**options)
+        return cast("Server", testing.Broker(**options))
     if (seed := request.config.getoption("--mortarmq-seed")) is not None:
         options["seed"] = seed
     options.setdefault("timeline", directories.mktemp("mortarmq") / "timeline.html")
-    cluster = FaultyCluster(DEFAULT_FAULTS if faults is True else faults, **options)
+    cluster = testing.FaultyCluster(testing.DEFAULT_FAULTS if faults is True else faults, **options)
     request.node.add_report_section("setup", "mortarmq", f"--mortarmq-seed={cluster.seed} repeats the fault plan, but not the clients' timing\n"
                                                          f"timeline: {options['timeline']}")
-    return cluster
+    return cast("Server", cluster)

@@ -12,6 +12,7 @@
 #include "io-sim/stack_pool.h"
 #include "sim/base/broker_node.h"
 #include "sim/base/say.h"
+#include "sim/handler/printable.h"
 #include "sim/report/report_text.h"
 #include "sim/search/sweep_result.h"
 #include "sim/serve/outside_clients.h"
@@ -133,7 +134,8 @@ class ServeScenario : public Scenario {
         if (options_.is_test) text += " --test";
         if (options_.allows_anonymous) text += " --allow-anonymous";
         if (options_.host != ServeOptions().host) text += " --host " + options_.host;
-        if (!options_.advertised_host.empty()) text += " --advertise " + options_.advertised_host;
+        if (!options_.advertised_host.empty())
+            text += " --advertise " + shell_quoted(options_.advertised_host);
         return text;
     }
 

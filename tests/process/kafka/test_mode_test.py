@@ -101,6 +101,12 @@ class Simulator(TestModeCase):
         self.check_keys_stay_in_order(printed)
         self.stop(program)
 
+    def test_its_repeat_command_quotes_the_advertised_host(self):
+        program, _ = self.serve(*self.sim, "--test", "--advertise", "[::1]")
+        program.process.terminate()
+        program.finish()
+        self.assertIn(" --advertise '[::1]'", program.output.read_text())
+
     def test_it_ends_with_its_parent(self):
         self.check_ends_with_parent(*self.sim, "--test")
 

@@ -26,6 +26,8 @@ Result<void> close_for_shutdown(Fiber& fiber, Partition& partition) {
     const bool needs_recovery = closed.is(ErrorCode::LOG_CLOSED) ||
                                 closed.is(ErrorCode::CHECKSUM_MISMATCH) ||
                                 closed.is(ErrorCode::NOT_FOUND);
+    MORTAR_SOMETIMES(was_closed && needs_recovery,
+                     "partition: its log awaits recovery at a shutdown");
     if (was_closed && needs_recovery) return {};
     return closed;
 }

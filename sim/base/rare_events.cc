@@ -120,6 +120,7 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "backup: the format is raised while it starts",
          "its start must be stored after all"},
         {NONE, "partition: its log fails while it is opened again", "it must be opened once more"},
+        {NONE, "partition: its log awaits recovery at a shutdown", "the shutdown must succeed"},
         {NONE, "dispatch: a backlog waits for the publishers", "a PULL pauses for up to 100 ms"},
         {BOTH, "backup: a topic is deleted meanwhile", "the archive leaves it out"},
         {BOTH, "backup: it starts again because the ledger has moved",

@@ -94,6 +94,16 @@ class Kills(LoadCase):
 
         self.wait_until(has_it, f"{share} of the data")
 
+    def test_records_that_expand_a_thousandfold_take_little_memory(self):
+        for topic, value, count in (("tiny", "x", 1_000_000), ("same", "x" * 10_000, 30_000)):
+            self.create(topic)
+            self.run_program("sh", "-c", f"yes {value} | head -{count} | kcat -b {self.address} -P -t {topic} -z zstd -X linger.ms=300")
+        copier = self.start_copy()
+        self.wait_until(lambda: "copied 1030000 records" in copier.errors.read_text(), "the copy")
+        print(f"{peak_mib(copier)} MiB")
+        self.assertLess(peak_mib(copier), 256)
+        self.migrate("verify")
+
     def test_the_copy_is_exact(self):
         self.fill(KINDS)
         print("\n" + self.migrate("check").splitlines()[-2])

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 namespace mortar::migrate {
@@ -19,6 +20,14 @@ Result<bool> set_property(rd_kafka_conf_t* conf, const std::string& name,
         rd_kafka_conf_set(conf, name.c_str(), value.c_str(), why.data(), why.size());
     if (set == RD_KAFKA_CONF_INVALID) return make_error(ErrorCode::INVALID_ARGUMENT, why.data());
     return set == RD_KAFKA_CONF_OK;
+}
+
+// 0 if there is none.
+std::size_t number_after(std::string_view text, std::string_view mark) {
+    std::size_t number = 0;
+    if (const std::size_t at = text.find(mark); at != text.npos)
+        std::from_chars(text.begin() + at + mark.size(), text.end(), number);
+    return number;
 }
 
 }  // namespace
@@ -85,9 +94,9 @@ Result<PartitionNumbers> KafkaHandle::offsets_at(const PartitionNumbers& times, 
     return offsets;
 }
 
-kafka::Compression KafkaHandle::codec_of(const std::string& topic) {
+FetchTraits KafkaHandle::traits_of(const std::string& topic) {
     const std::lock_guard lock(mutex_);
-    return codecs_[topic];
+    return traits_[topic];
 }
 
 Error KafkaHandle::failure(std::string_view doing, rd_kafka_resp_err_t code) {
@@ -119,18 +128,21 @@ Error KafkaHandle::failure(std::string_view doing, rd_kafka_resp_err_t code) {
 }
 
 // librdkafka names a batch's codec only in this line of debug=msg, which precedes the batch's messages:
-// Enqueue 5 message(s) (...) on TOPIC [0] fetch queue (..., CODEC)
+// Enqueue 5 message(s) (80 bytes, 5 ops) on TOPIC [0] fetch queue (..., CODEC)
 void KafkaHandle::on_log(std::string_view facility, std::string_view line) {
     constexpr std::string_view BEFORE_TOPIC = " ops) on ";
     const std::lock_guard lock(mutex_);
     if (facility == "FAIL") connection_failure_ = line;
     const std::size_t at = line.find(BEFORE_TOPIC);
     if (at == line.npos) return;
+    const std::size_t memory_bytes =
+        number_after(line, "(s) (") + number_after(line, " bytes, ") * QUEUED_RECORD_BYTES;
     line.remove_prefix(at + BEFORE_TOPIC.size());
     for (std::size_t i = 1; i < kafka::COMPRESSION_NAMES.size(); ++i) {
-        if (line.ends_with(fmt::format(" {})", kafka::COMPRESSION_NAMES.at(i))))
-            codecs_[std::string(line.substr(0, line.find(' ')))] =
-                static_cast<kafka::Compression>(i);
+        if (!line.ends_with(fmt::format(" {})", kafka::COMPRESSION_NAMES.at(i)))) continue;
+        FetchTraits& traits = traits_[std::string(line.substr(0, line.find(' ')))];
+        traits = {static_cast<kafka::Compression>(i),
+                  std::max(traits.memory_bytes_max, memory_bytes)};
     }
 }
 

@@ -18,6 +18,15 @@ using Owned = std::unique_ptr<Object, void (*)(Object*)>;
 using TopicPartition = std::pair<std::string, std::uint16_t>;
 using PartitionNumbers = std::map<TopicPartition, std::int64_t>;
 
+// What librdkafka takes for a record, beside its value.
+inline constexpr std::size_t QUEUED_RECORD_BYTES = 320;
+
+// Of a topic's compressed batches so far.
+struct FetchTraits {
+    kafka::Compression codec = kafka::Compression::NONE;  // the last one
+    std::size_t memory_bytes_max = 0;  // that one response took for one partition
+};
+
 class KafkaHandle {
   public:
     // False if librdkafka has no such property.
@@ -31,8 +40,7 @@ class KafkaHandle {
                                                             int timeout_ms);
     // The first offset at or after each time, or -1. A time may also be RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END.
     Result<PartitionNumbers> offsets_at(const PartitionNumbers& times, int timeout_ms);
-    // The last codec that was seen in the topic's batches.
-    kafka::Compression codec_of(const std::string& topic);
+    FetchTraits traits_of(const std::string& topic);
     // doing: such as "list the topics".
     Error failure(std::string_view doing, rd_kafka_resp_err_t code);
 
@@ -42,7 +50,7 @@ class KafkaHandle {
 
     std::mutex mutex_;
     std::string connection_failure_;
-    std::map<std::string, kafka::Compression> codecs_;
+    std::map<std::string, FetchTraits> traits_;
     Owned<rd_kafka_t> client_{nullptr, rd_kafka_destroy};
 };
 

@@ -96,6 +96,12 @@ Result<ClientProperties> select_properties(std::string_view text) {
     const bool is_java = std::ranges::any_of(lines, is_java_line);
     Properties all = MORTAR_TRY(parse_properties(lines, is_java));
     MORTAR_TRY(translate_java_security(all));
+    const auto protocol = all.find("security.protocol");
+    if (protocol != all.end() && equals_ignoring_case(protocol->second.substr(0, 4), "sasl") &&
+        all.contains("sasl.password") && !all.contains("sasl.mechanism") &&
+        !all.contains("sasl.mechanisms"))
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "sasl.mechanism is missing: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512");
     ClientProperties selected;
     for (const auto& [name, value] : all) {
         // Java and OpenSSL name cipher suites differently.

@@ -7,9 +7,12 @@ namespace {
 
 // librdkafka holds this much of values, and one decompressed response of each broker.
 constexpr std::size_t QUEUE_BYTES = 16U << 20;
-constexpr std::size_t QUEUED_RECORD_BYTES = 320;
-constexpr std::size_t FETCH_BYTES = 1U << 20;
-constexpr std::size_t SAMPLE_FETCH_BYTES = 32U << 10;
+constexpr std::size_t WIDE_FETCH_BYTES = 1U << 20;
+constexpr std::size_t NARROW_FETCH_BYTES = 32U << 10;
+constexpr std::size_t NARROW_PARTITION_BYTES = 16U << 10;
+constexpr std::size_t WIDE_FETCH_MEMORY_MAX = 32U << 20;
+constexpr std::size_t EVENTS_PER_TURN = 20'000;
+constexpr Duration LANE_WAIT_MAX = milliseconds(5);
 constexpr Duration SOURCE_SILENCE_MAX = seconds(60);
 constexpr int FIRST_VERSION_WITH_QUEUE_BACKOFF = 0x02020000;
 
@@ -35,31 +38,104 @@ SourceEvent::Kind event_kind(rd_kafka_resp_err_t code) {
     }
 }
 
-}  // namespace
-
-Result<std::unique_ptr<SourceReader>> SourceReader::open(const Source& source, Use use) {
+Result<std::unique_ptr<FetchLane>> open_lane(const Source& source, SourceReader::Use use,
+                                             std::size_t fetch_bytes, std::size_t partition_bytes) {
     const Properties own = {
         {"auto.offset.reset", "error"},
         {"check.crcs", "true"},
         {"debug", "msg"},  // see KafkaHandle::on_log
         {"enable.partition.eof", "true"},
-        {"fetch.max.bytes", std::to_string(FETCH_BYTES)},
+        {"fetch.max.bytes", std::to_string(fetch_bytes)},
         {"fetch.queue.backoff.ms", "5"},
-        {"fetch.wait.max.ms", use == Use::FOLLOW ? "100" : "5"},
-        {"max.partition.fetch.bytes",
-         std::to_string(use == Use::SAMPLE ? SAMPLE_FETCH_BYTES : FETCH_BYTES)},
+        {"fetch.wait.max.ms", use == SourceReader::Use::FOLLOW ? "100" : "5"},
+        {"max.partition.fetch.bytes", std::to_string(partition_bytes)},
+        {"message.max.bytes", std::to_string(fetch_bytes)},  // unused, but it must not be higher
         {"queued.max.messages.kbytes", std::to_string(QUEUE_BYTES >> 10)},
         {"queued.min.messages", std::to_string(QUEUE_BYTES / QUEUED_RECORD_BYTES)}};
-    return std::make_unique<SourceReader>(MORTAR_TRY(KafkaHandle::open(source.connection(), own)));
+    return std::make_unique<FetchLane>(MORTAR_TRY(KafkaHandle::open(source.connection(), own)));
 }
 
-SourceReader::SourceReader(std::unique_ptr<KafkaHandle> handle)
-    : handle_(std::move(handle)),
-      queue_(rd_kafka_queue_new(handle_->get()), rd_kafka_queue_destroy) {}
+}  // namespace
+
+Result<std::unique_ptr<SourceReader>> SourceReader::open(const Source& source, Use use) {
+    auto reader = std::make_unique<SourceReader>();
+    reader->lanes_.push_back(
+        MORTAR_TRY(open_lane(source, use, NARROW_FETCH_BYTES, NARROW_PARTITION_BYTES)));
+    if (use != Use::SAMPLE)
+        reader->lanes_.push_back(
+            MORTAR_TRY(open_lane(source, use, WIDE_FETCH_BYTES, WIDE_FETCH_BYTES)));
+    return reader;
+}
 
 Result<void> SourceReader::start(const SourceTopic& topic, std::uint16_t partition,
                                  std::uint64_t offset) {
     stop({topic.name, partition});
+    if (lanes_.size() > 1) {
+        topics_[topic.name] = {topic.name, topic.partitions};
+        undecided_.emplace(topic.name, partition);
+    }
+    current_lane_ = 0;
+    return lanes_.front()->start(topic, partition, offset);
+}
+
+void SourceReader::stop(const TopicPartition& partition) {
+    undecided_.erase(partition);
+    for (const auto& lane : lanes_)
+        lane->stop(partition);
+}
+
+void SourceReader::stop_all() {
+    undecided_.clear();
+    for (const auto& lane : lanes_)
+        lane->stop_all();
+}
+
+// It stays with a lane for many events, so that a partition's records come in long runs.
+const SourceEvent* SourceReader::poll(Duration wait) {
+    while (true) {
+        FetchLane& lane = *lanes_[current_lane_];
+        const std::size_t next_lane = (current_lane_ + 1) % lanes_.size();
+        const bool is_alone = next_lane == current_lane_ || lanes_[next_lane]->is_unused();
+        const Duration slice =
+            is_alone ? wait : std::min(wait, lane.is_unused() ? Duration{} : LANE_WAIT_MAX);
+        const SourceEvent* event = lane.poll(slice);
+        if (!is_alone && (event == nullptr || ++turn_count_ % EVENTS_PER_TURN == 0))
+            current_lane_ = next_lane;
+        if (event != nullptr && !undecided_.empty()) choose_lane(*event);
+        wait = wait - slice;
+        if (event != nullptr || wait <= Duration{}) return event;
+    }
+}
+
+void SourceReader::choose_lane(const SourceEvent& first) {
+    const TopicPartition key{first.topic, first.partition};
+    const bool is_record = first.kind == SourceEvent::Kind::RECORD;
+    if (undecided_.erase(key) == 0 || !(is_record || first.kind == SourceEvent::Kind::END)) return;
+    const std::size_t narrow_bytes = lanes_.front()->handle().traits_of(key.first).memory_bytes_max;
+    if (narrow_bytes * (WIDE_FETCH_BYTES / NARROW_PARTITION_BYTES) > WIDE_FETCH_MEMORY_MAX) return;
+    if (lanes_.back()
+            ->start(topics_.at(key.first), key.second, first.offset + (is_record ? 1 : 0))
+            .ok())
+        lanes_.front()->stop(key);
+}
+
+Result<const SourceEvent*> SourceReader::next() {
+    if (const SourceEvent* event = poll(SOURCE_SILENCE_MAX)) return event;
+    return lanes_[current_lane_]->handle().failure("read records", RD_KAFKA_RESP_ERR__TIMED_OUT);
+}
+
+kafka::Compression SourceReader::codec_of(const std::string& topic) {
+    const kafka::Compression later = lanes_.back()->handle().traits_of(topic).codec;
+    return later != kafka::Compression::NONE ? later
+                                             : lanes_.front()->handle().traits_of(topic).codec;
+}
+
+FetchLane::FetchLane(std::unique_ptr<KafkaHandle> handle)
+    : handle_(std::move(handle)),
+      queue_(rd_kafka_queue_new(handle_->get()), rd_kafka_queue_destroy) {}
+
+Result<void> FetchLane::start(const SourceTopic& topic, std::uint16_t partition,
+                              std::uint64_t offset) {
     Owned<rd_kafka_topic_t>& opened =
         topics_.try_emplace(topic.name, nullptr, rd_kafka_topic_destroy).first->second;
     if (opened == nullptr)
@@ -78,13 +154,13 @@ Result<void> SourceReader::start(const SourceTopic& topic, std::uint16_t partiti
     return {};
 }
 
-void SourceReader::stop(const TopicPartition& partition) {
+void FetchLane::stop(const TopicPartition& partition) {
     if (leaders_.erase(partition) == 0) return;
     rd_kafka_consume_stop(topics_.at(partition.first).get(), partition.second);
     drained_bytes_ = QUEUE_BYTES;  // its records leave the queue unseen
 }
 
-void SourceReader::stop_all() {
+void FetchLane::stop_all() {
     while (!leaders_.empty())
         stop(TopicPartition(leaders_.begin()->first));
     while (poll({}) != nullptr) {
@@ -92,7 +168,7 @@ void SourceReader::stop_all() {
     drained_bytes_ = 0;
 }
 
-const SourceEvent* SourceReader::poll(Duration wait) {
+const SourceEvent* FetchLane::poll(Duration wait) {
     message_.reset(rd_kafka_consume_queue(queue_.get(), 0));
     if (message_ == nullptr) {
         if (std::exchange(drained_bytes_, 0) >= QUEUE_BYTES / 2) wake_fetchers();
@@ -113,13 +189,8 @@ const SourceEvent* SourceReader::poll(Duration wait) {
     return &event_;
 }
 
-Result<const SourceEvent*> SourceReader::next() {
-    if (const SourceEvent* event = poll(SOURCE_SILENCE_MAX)) return event;
-    return handle_->failure("read records", RD_KAFKA_RESP_ERR__TIMED_OUT);
-}
-
 // Before version 2.2, librdkafka's thread for a broker sleeps for a second once the queue is full, unless it gets a request to send.
-void SourceReader::wake_fetchers() {
+void FetchLane::wake_fetchers() {
     if (rd_kafka_version() >= FIRST_VERSION_WITH_QUEUE_BACKOFF) return;
     std::set<std::int32_t> brokers;
     PartitionNumbers one_each;
@@ -129,7 +200,7 @@ void SourceReader::wake_fetchers() {
     (void)handle_->offsets_at(one_each, 2);
 }
 
-void SourceReader::decode_record() {
+void FetchLane::decode_record() {
     rd_kafka_timestamp_type_t type = RD_KAFKA_TIMESTAMP_NOT_AVAILABLE;
     event_.message = {rd_kafka_message_timestamp(message_.get(), &type),
                       nullable(message_->key, message_->key_len),

@@ -1,4 +1,6 @@
-// SourceReader streams the committed records of any number of the source's partitions, in bounded memory.
+// SourceReader streams the committed records of any number of the source's partitions.
+// Shape:  librdkafka decompresses a whole response at once, which can take a thousand times its size. So a partition starts in a lane
+//         with small responses, and moves to one with large responses unless its first records have expanded that much.
 // Errors: those of KafkaHandle.
 #pragma once
 
@@ -25,12 +27,11 @@ struct SourceEvent {
     std::string_view failure = {};
 };
 
-class SourceReader {
+// One client, with a fixed size of its responses.
+class FetchLane {
   public:
-    enum class Use : std::uint8_t { FOLLOW, SCAN, SAMPLE };
-    static Result<std::unique_ptr<SourceReader>> open(const Source& source, Use use);
-    explicit SourceReader(std::unique_ptr<KafkaHandle> handle);
-    ~SourceReader() { stop_all(); }
+    explicit FetchLane(std::unique_ptr<KafkaHandle> handle);
+    ~FetchLane() { stop_all(); }
 
     Result<void> start(const SourceTopic& topic, std::uint16_t partition, std::uint64_t offset);
     // No event of it follows.
@@ -39,9 +40,8 @@ class SourceReader {
 
     // Null if nothing comes in time.
     const SourceEvent* poll(Duration wait);
-    // TIMED_OUT if the source is silent for long.
-    Result<const SourceEvent*> next();
-    kafka::Compression codec_of(const std::string& topic) { return handle_->codec_of(topic); }
+    bool is_unused() const { return leaders_.empty(); }
+    KafkaHandle& handle() { return *handle_; }
 
   private:
     void wake_fetchers();
@@ -57,6 +57,30 @@ class SourceReader {
     std::vector<kafka::Header> headers_;
     ByteVector encoded_headers_;
     SourceEvent event_;
+};
+
+class SourceReader {
+  public:
+    enum class Use : std::uint8_t { FOLLOW, SCAN, SAMPLE };
+    static Result<std::unique_ptr<SourceReader>> open(const Source& source, Use use);
+
+    // These four are as in FetchLane.
+    Result<void> start(const SourceTopic& topic, std::uint16_t partition, std::uint64_t offset);
+    void stop(const TopicPartition& partition);
+    void stop_all();
+    const SourceEvent* poll(Duration wait);
+    // TIMED_OUT if the source is silent for long.
+    Result<const SourceEvent*> next();
+    kafka::Compression codec_of(const std::string& topic);
+
+  private:
+    void choose_lane(const SourceEvent& first);
+
+    std::vector<std::unique_ptr<FetchLane>> lanes_;  // the narrow one first; samples need no other
+    std::map<std::string, SourceTopic> topics_;
+    std::set<TopicPartition> undecided_;
+    std::size_t current_lane_ = 0;
+    std::size_t turn_count_ = 0;  // of events from that lane
 };
 
 }  // namespace mortar::migrate

@@ -16,6 +16,8 @@ constexpr std::size_t QUEUED_TICK_COUNT_MAX = 2048;
 constexpr std::uint64_t CHUNK_WINDOW_BYTES_MIN = 64U << 10;
 constexpr std::uint64_t CHUNK_WINDOW_BYTES_MAX = 2U << 20;
 constexpr Duration CHUNK_QUEUE_DELAY_MAX = milliseconds(50);
+// The very first may also wait for a new log or segment.
+constexpr int PROBING_CHUNK_COUNT = 2;
 constexpr Duration CHUNK_COMMIT_WAIT = seconds(10);
 // Followers refuse records within the metadata's reserve, and a step may end with a record of the largest size.
 constexpr std::uint64_t COMPACTION_FREE_BYTES_MIN = METADATA_SPACE_RESERVE_BYTES + RECORD_BYTES_MAX;
@@ -32,7 +34,7 @@ Error state_changed() {
 Result<void> StepQueue::append(Fiber& fiber, PartitionKey source, const Record& chunk,
                                PartitionCompaction& state) {
     MORTAR_TRY(reserve_space(fiber));
-    MORTAR_TRY(wait_for_turn(fiber));
+    MORTAR_TRY(wait_for_turn(fiber, record_bytes(chunk)));
     const Topic* topic = MORTAR_TRY(parts_.find_compacted(source.topic_id));
     const Partition* companion = MORTAR_TRY(parts_.companion_range(source)).partition;
     // The last step was dropped, or the log has lost chunks that were not synced.
@@ -56,10 +58,10 @@ Result<void> StepQueue::append(Fiber& fiber, PartitionKey source, const Record& 
     MORTAR_ASSERT(is_next);
     add(source, before, state);
     const std::uint64_t bytes = record_bytes(chunk);
+    parts_.stats.written_bytes += bytes;
     sent_.push_back({source, state.pass_last, bytes, parts_.env.clock.now(), produced_bytes()});
     sent_bytes_ += bytes;
     room_bytes_ = std::max(room_bytes_.value_or(0), bytes) - bytes;
-    parts_.stats.written_bytes += bytes;
     return {};
 }
 
@@ -95,9 +97,9 @@ Result<void> StepQueue::reserve_space(Fiber& fiber) {
     return {};
 }
 
-Result<void> StepQueue::wait_for_turn(Fiber& fiber) {
+Result<void> StepQueue::wait_for_turn(Fiber& fiber, std::uint64_t bytes) {
     const MonoTime deadline = deadline_after(parts_.env.clock, CHUNK_COMMIT_WAIT);
-    for (; sent_bytes_ >= window_bytes_; sent_.pop_front()) {
+    for (; is_window_full(); sent_.pop_front()) {
         const SentChunk& oldest = sent_.front();
         sent_bytes_ -= oldest.bytes;
         // The failure may be another partition's. The step ends, and its commit reports it.
@@ -107,18 +109,30 @@ Result<void> StepQueue::wait_for_turn(Fiber& fiber) {
     // While a follower catches up, chunks are throttled like messages.
     if (const MonoTime held = parts_.produce_pace.held_until(); held > parts_.env.clock.now())
         MORTAR_TRY(parts_.env.scheduler.sleep_until(fiber, held));
+    // Chunks fill the producers' commit window, so they queue with them, unless those already get the larger share.
+    const bool is_behind_producers =
+        !sent_.empty() && produced_bytes() - sent_.front().produced_bytes > sent_bytes_;
+    // After a timeout it goes ahead.
+    if (!is_behind_producers && !parts_.publisher.try_take_turn(bytes))
+        (void)parts_.publisher.wait_for_turn(fiber, bytes);
     while (!parts_.is_writable())
         MORTAR_TRY(pause(fiber));
     if (fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
     return {};
 }
 
-// A step's first chunk has no other before it, so it shows what a commit takes. Others may also wait for a sync that is under
+bool StepQueue::is_window_full() const {
+    return sent_bytes_ >=
+           (timed_count_ < PROBING_CHUNK_COUNT ? CHUNK_WINDOW_BYTES_MIN : window_bytes_);
+}
+
+// A step's first chunks are sent alone, so they show what a commit takes. Others may also wait for a sync that is under
 // way. Any more delay means that they fill a link or a disk.
 void StepQueue::adjust_window(const SentChunk& committed) {
     const Duration latency = parts_.env.clock.now() - committed.sent_at;
     const Duration fastest = std::min(latency, fastest_commit_.value_or(latency));
     fastest_commit_ = fastest;
+    ++timed_count_;
     const std::uint64_t wanted = latency > fastest * 2 + CHUNK_QUEUE_DELAY_MAX
                                      ? window_bytes_ - std::min(window_bytes_, committed.bytes / 2)
                                      : window_bytes_ + committed.bytes / 2;
@@ -164,6 +178,7 @@ Result<void> StepQueue::commit(Fiber& fiber) {
     sent_.clear();
     sent_bytes_ = 0;
     fastest_commit_.reset();
+    timed_count_ = 0;
     room_bytes_.reset();
     return {};
 }

@@ -51,7 +51,8 @@ class StepQueue {
         std::uint64_t produced_bytes = 0;  // until then
     };
 
-    Result<void> wait_for_turn(Fiber& fiber);
+    Result<void> wait_for_turn(Fiber& fiber, std::uint64_t bytes);
+    bool is_window_full() const;
     void adjust_window(const SentChunk& committed);
     std::uint64_t produced_bytes() const;
     Result<void> wait_committed(Fiber& fiber, PartitionKey source, Sequence chunk,
@@ -73,6 +74,7 @@ class StepQueue {
     std::uint64_t sent_bytes_ = 0;
     std::uint64_t window_bytes_ = 256U << 10;  // the limit of sent_bytes_
     std::optional<Duration> fastest_commit_;   // of a chunk in the current step
+    int timed_count_ = 0;                      // of that step's chunks
     std::optional<std::uint64_t> room_bytes_;  // what the current step may still write
     bool lacks_space_ = false;
     Event backup_ended_;

@@ -1,4 +1,4 @@
-// KafkaHandle is a librdkafka client that cannot change its cluster: it has no group, commits nothing and creates no topic.
+// KafkaHandle is a librdkafka client that cannot change its cluster: it joins no group, commits nothing and creates no topic.
 // Errors: INVALID_ARGUMENT for its properties; TIMED_OUT for what may pass; NOT_AUTHORIZED.
 #pragma once
 

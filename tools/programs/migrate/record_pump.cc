@@ -12,6 +12,8 @@ constexpr std::size_t APPEND_RANGE_COUNT_MAX = 4096;
 // Bounds the time that the broker needs to validate a request whose records compress well.
 constexpr std::size_t APPEND_RECORD_COUNT_MAX = 100'000;
 constexpr std::size_t APPENDS_IN_FLIGHT_MAX = 2;
+// At one offset. A broker that is starting or stopping can fail a fetch.
+constexpr int READ_ATTEMPTS_MAX = 3;
 constexpr Duration SOURCE_IDLE_AFTER = milliseconds(50);
 
 }  // namespace
@@ -68,7 +70,9 @@ Result<void> RecordPump::take(const SourceEvent& event) {
         const std::string cause = fmt::format(
             "partition {} cannot be read at offset {}: {}", event.partition, builder_->end(),
             event.kind == Kind::RECORD ? "its offsets go back" : event.failure);
-        if (event.kind != Kind::OUT_OF_RANGE) failures_[built_topic_->first] = cause;
+        if (event.kind != Kind::OUT_OF_RANGE &&
+            ++read_failure_counts_[{built_topic_->first, cause}] >= READ_ATTEMPTS_MAX)
+            failures_[built_topic_->first] = cause;
         return make_error(ErrorCode::OUT_OF_RANGE, fmt::format("topic {}: {}", event.topic, cause));
     }
     if (event.offset > builder_->end()) built_topic_->second.has_passed_gap = true;

@@ -59,6 +59,7 @@ class RecordPump {
     std::unique_ptr<SourceReader> reader_;
     Topics topics_;
     std::map<std::string, std::string> failures_;
+    std::map<std::pair<std::string, std::string>, int> read_failure_counts_;  // by topic and cause
     kafka::CodecPool codecs_;
     // Records arrive in runs of one partition, so one builder is enough.
     std::unique_ptr<RangeBuilder> builder_;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <deque>
 #include <utility>
 
 #include "core/meta/catalog.h"
@@ -14,6 +15,9 @@ namespace {
 constexpr std::array<std::string_view, 4> INTERNAL_TOPICS = {
     "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"};
 constexpr std::size_t TOPICS_PER_DESCRIPTION = 200;
+constexpr std::size_t GROUP_REQUESTS_IN_FLIGHT_MAX = 64;
+// The most that librdkafka allows. It aborts the process if it finds a coordinator after the request's timeout.
+constexpr int COORDINATOR_REQUEST_TIMEOUT_MS = 3'600'000;
 
 template <class Item>
 std::span<Item> c_array(Item* items, int count) {
@@ -75,6 +79,60 @@ PartitionNumbers each_partition(std::span<const SourceTopic> topics, std::int64_
             numbers[{topic.name, static_cast<std::uint16_t>(i)}] = number;
     }
     return numbers;
+}
+
+using AdminQueue = Owned<rd_kafka_queue_t>;
+
+// The response comes on the returned queue.
+AdminQueue start_admin_call(KafkaHandle& handle, int timeout_ms, const auto& call) {
+    AdminQueue queue(rd_kafka_queue_new(handle.get()), rd_kafka_queue_destroy);
+    const Owned<rd_kafka_AdminOptions_t> options(
+        rd_kafka_AdminOptions_new(handle.get(), RD_KAFKA_ADMIN_OP_ANY),
+        rd_kafka_AdminOptions_destroy);
+    rd_kafka_AdminOptions_set_request_timeout(options.get(), timeout_ms, nullptr, 0);
+    call(options.get(), queue.get());
+    return queue;
+}
+
+Result<Owned<rd_kafka_event_t>> await_admin_call(KafkaHandle& handle, const AdminQueue& queue,
+                                                 int wait_ms, std::string_view doing) {
+    Owned<rd_kafka_event_t> event(rd_kafka_queue_poll(queue.get(), wait_ms),
+                                  rd_kafka_event_destroy);
+    const rd_kafka_resp_err_t code =
+        event == nullptr ? RD_KAFKA_RESP_ERR__TIMED_OUT : rd_kafka_event_error(event.get());
+    if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return handle.failure(doing, code);
+    return event;
+}
+
+AdminQueue request_group_offsets(KafkaHandle& handle, const std::string& group) {
+    const auto call = [&](rd_kafka_AdminOptions_t* options, rd_kafka_queue_t* queue) {
+        rd_kafka_ListConsumerGroupOffsets_t* request =
+            rd_kafka_ListConsumerGroupOffsets_new(group.c_str(), nullptr);
+        rd_kafka_ListConsumerGroupOffsets(handle.get(), &request, 1, options, queue);
+        rd_kafka_ListConsumerGroupOffsets_destroy(request);
+    };
+    return start_admin_call(handle, COORDINATOR_REQUEST_TIMEOUT_MS, call);
+}
+
+Result<void> await_group_offsets(KafkaHandle& handle, const AdminQueue& queue, int wait_ms,
+                                 SourceGroup& group) {
+    const std::string doing = "read the offsets of group " + group.name;
+    const Owned<rd_kafka_event_t> event =
+        MORTAR_TRY(await_admin_call(handle, queue, wait_ms, doing));
+    for (const auto* result :
+         c_array_of(rd_kafka_ListConsumerGroupOffsets_result_groups, event.get())) {
+        if (const rd_kafka_error_t* error = rd_kafka_group_result_error(result))
+            return handle.failure(doing, rd_kafka_error_code(error));
+        const rd_kafka_topic_partition_list_t* list = rd_kafka_group_result_partitions(result);
+        if (list == nullptr) continue;
+        for (const rd_kafka_topic_partition_t& each : c_array(list->elems, list->cnt)) {
+            if (each.err != RD_KAFKA_RESP_ERR_NO_ERROR) return handle.failure(doing, each.err);
+            if (each.offset < 0 || each.partition >= PARTITION_COUNT_MAX) continue;
+            group.offsets[{each.topic, static_cast<std::uint16_t>(each.partition)}] = {
+                static_cast<std::uint64_t>(each.offset), metadata_of(each)};
+        }
+    }
+    return {};
 }
 
 }  // namespace
@@ -175,11 +233,14 @@ Result<std::vector<std::uint64_t>> Source::offsets_at(const SourceTopic& topic,
 Result<std::vector<SourceGroup>> Source::list_groups() {
     std::map<std::string, SourceGroup> described = MORTAR_TRY(describe_groups());
     std::vector<SourceGroup> groups;
-    for (auto& [name, group] : described) {
-        group.offsets = MORTAR_TRY(offsets_of(name));
+    groups.reserve(described.size());
+    for (auto& [name, group] : described)
         groups.push_back(std::move(group));
-    }
-    return groups;
+    const Result<void> filled = fill_group_offsets(groups);
+    if (filled.ok()) return groups;
+    // This ends its pending requests. librdkafka would also keep asking a coordinator that has moved.
+    coordinators_.reset();
+    return filled.error();
 }
 
 // The older call names groups of every type, but calls all except classic ones dead. The newer one knows only consumer groups.
@@ -209,30 +270,26 @@ Result<std::map<std::string, SourceGroup>> Source::describe_groups() {
     return groups;
 }
 
-Result<SourceGroup::Offsets> Source::offsets_of(const std::string& group) {
-    const std::string doing = "read the offsets of group " + group;
-    const auto call = [&](rd_kafka_AdminOptions_t* options, rd_kafka_queue_t* queue) {
-        rd_kafka_ListConsumerGroupOffsets_t* request =
-            rd_kafka_ListConsumerGroupOffsets_new(group.c_str(), nullptr);
-        rd_kafka_ListConsumerGroupOffsets(committed_->get(), &request, 1, options, queue);
-        rd_kafka_ListConsumerGroupOffsets_destroy(request);
-    };
-    const Owned<rd_kafka_event_t> event = MORTAR_TRY(ask(doing, call));
-    SourceGroup::Offsets offsets;
-    for (const auto* result :
-         c_array_of(rd_kafka_ListConsumerGroupOffsets_result_groups, event.get())) {
-        if (const rd_kafka_error_t* error = rd_kafka_group_result_error(result))
-            return committed_->failure(doing, rd_kafka_error_code(error));
-        const rd_kafka_topic_partition_list_t* list = rd_kafka_group_result_partitions(result);
-        if (list == nullptr) continue;
-        for (const rd_kafka_topic_partition_t& each : c_array(list->elems, list->cnt)) {
-            if (each.err != RD_KAFKA_RESP_ERR_NO_ERROR) return committed_->failure(doing, each.err);
-            if (each.offset < 0 || each.partition >= PARTITION_COUNT_MAX) continue;
-            offsets[{each.topic, static_cast<std::uint16_t>(each.partition)}] = {
-                static_cast<std::uint64_t>(each.offset), metadata_of(each)};
-        }
+Result<void> Source::fill_group_offsets(std::span<SourceGroup> groups) {
+    // Without groups, the search for a coordinator could create __consumer_offsets.
+    if (groups.empty()) return {};
+    if (coordinators_ == nullptr) {
+        // Without a group.id, librdkafka crashes on NOT_COORDINATOR.
+        coordinators_ =
+            MORTAR_TRY(KafkaHandle::open(connection_, {{"group.id", "mortarmq-migrate"}}));
+        // So that the requests find a connection.
+        MORTAR_TRY(coordinators_->fetch_metadata(nullptr, timeout_ms_));
     }
-    return offsets;
+    std::deque<AdminQueue> in_flight;
+    auto unasked = groups.begin();
+    for (SourceGroup& group : groups) {
+        for (; unasked != groups.end() && in_flight.size() < GROUP_REQUESTS_IN_FLIGHT_MAX;
+             ++unasked)
+            in_flight.push_back(request_group_offsets(*coordinators_, unasked->name));
+        MORTAR_TRY(await_group_offsets(*coordinators_, in_flight.front(), timeout_ms_, group));
+        in_flight.pop_front();
+    }
+    return {};
 }
 
 std::size_t Source::count_acls() {
@@ -247,19 +304,8 @@ std::size_t Source::count_acls() {
 }
 
 Result<Owned<rd_kafka_event_t>> Source::ask(std::string_view doing, const AdminCall& call) {
-    const Owned<rd_kafka_queue_t> queue(rd_kafka_queue_new(committed_->get()),
-                                        rd_kafka_queue_destroy);
-    const Owned<rd_kafka_AdminOptions_t> options(
-        rd_kafka_AdminOptions_new(committed_->get(), RD_KAFKA_ADMIN_OP_ANY),
-        rd_kafka_AdminOptions_destroy);
-    rd_kafka_AdminOptions_set_request_timeout(options.get(), timeout_ms_, nullptr, 0);
-    call(options.get(), queue.get());
-    Owned<rd_kafka_event_t> event(rd_kafka_queue_poll(queue.get(), 2 * timeout_ms_),
-                                  rd_kafka_event_destroy);
-    const rd_kafka_resp_err_t code =
-        event == nullptr ? RD_KAFKA_RESP_ERR__TIMED_OUT : rd_kafka_event_error(event.get());
-    if (code != RD_KAFKA_RESP_ERR_NO_ERROR) return committed_->failure(doing, code);
-    return event;
+    const AdminQueue queue = start_admin_call(*committed_, timeout_ms_, call);
+    return await_admin_call(*committed_, queue, 2 * timeout_ms_, doing);
 }
 
 }  // namespace mortar::migrate

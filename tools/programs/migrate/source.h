@@ -65,13 +65,14 @@ class Source {
     Result<Owned<rd_kafka_event_t>> ask(std::string_view doing, const AdminCall& call);
     // By name, and without their offsets.
     Result<std::map<std::string, SourceGroup>> describe_groups();
-    Result<SourceGroup::Offsets> offsets_of(const std::string& group);
+    Result<void> fill_group_offsets(std::span<SourceGroup> groups);
 
     Properties connection_;
     std::string cluster_id_;
     int timeout_ms_ = 0;
     std::unique_ptr<KafkaHandle> committed_;
     std::unique_ptr<KafkaHandle> uncommitted_;
+    std::unique_ptr<KafkaHandle> coordinators_;  // null until needed, and after a failure
 };
 
 }  // namespace mortar::migrate

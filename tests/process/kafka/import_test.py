@@ -90,7 +90,7 @@ class Program(MigrationCase):
         self.start(kafka_initial_rebalance_delay_ms=0)
         for command in re.findall(r"^mortarmq-migrate (.*)", GUIDE.read_text(), re.MULTILINE):
             words = command.replace("kafka:9092", self.source[1]).replace("mq1,mq2,mq3", self.cluster.addresses).split()
-            self.run_program(BIN / "mortarmq-migrate", *words)
+            self.run_program(BIN / "mortarmq-migrate", *words, *(["--wait", "0"] if "promote" in words else []))
         self.kcat("-P", "-t", "orders", given="d\n")
         self.assertEqual(self.read_in_group("billing", "orders", "-f", "%o %s\n"), "2 c\n3 d\n")
 

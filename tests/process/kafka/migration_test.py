@@ -2,6 +2,7 @@
 """mortarmq-migrate with Apache Kafka as its source. usage: migration_test.py BIN [TEST...]"""
 
 import contextlib
+import itertools
 import json
 import random
 import signal
@@ -13,10 +14,12 @@ from confluent_case import kafka
 from differential import servers
 from example_case import PROMPT_COMPACTION, ExampleCase
 from kafka_case import PATIENCE_S, main
+from kafka_proxy import KafkaProxy
 from migration_case import MigrationCase
 
 COMPACTED = {"cleanup.policy": "compact", **PROMPT_COMPACTION}
 HOUR_MS = 3_600_000
+FETCH, OFFSET_FETCH, FIND_COORDINATOR = 1, 9, 10
 
 
 class KafkaSourceCase(MigrationCase, ExampleCase):
@@ -243,6 +246,45 @@ class Topics(KafkaSourceCase):
         self.migrate("promote", "--yes")
         self.patience_s = PATIENCE_S
         self.wait_until(lambda: self.read_topic("t") == "new\n", "retention")
+
+    def test_a_copy_outlasts_passing_failures_of_the_source(self):
+        partition = b"\0\1t\0\0\0\1\0\0\0\0"
+        failures = {
+            "UNKNOWN_SERVER_ERROR": (FETCH, lambda frame: frame.replace(partition + b"\0\0", partition + b"\xff\xff")),
+            "NOT_COORDINATOR": (OFFSET_FETCH, lambda frame: frame[:-3] + b"\0\x10\0"),
+            "a lost connection": (OFFSET_FETCH, lambda _: None),
+            "a response after the timeout": (FIND_COORDINATOR, lambda frame: time.sleep(4) or frame)}
+        self.create("t")
+        proxy = self.enterContext(contextlib.closing(KafkaProxy(self.address)))
+        self.source = ["--from", proxy.address, "--connect-timeout", "3s"]
+        for offset, (name, (api, edit)) in enumerate(failures.items(), 1):
+            with self.subTest(name):
+                self.write("t", "a")
+                self.consumer("g", **self.there).commit(offsets=[kafka.TopicPartition("t", 0, offset)], asynchronous=False)
+                edits = [edit] * 2
+                proxy.edit = lambda key, frame, api=api, edits=edits: edits.pop()(frame) if key == api and edits else frame
+                self.migrate("copy", "--once", says="copied 1 record ")
+                self.assertEqual((edits, self.committed_offsets("g", "t")), ([], [offset]))
+        self.assertNotIn("mortarmq-migrate", [group.group_id for group in self.source_admin.list_consumer_groups().result(PATIENCE_S).valid])
+
+    def test_promote_notices_what_goes_on_at_the_source(self):
+        self.create("t")
+        self.write("t", "abc")
+        self.migrate("copy", "--once")
+        consumer, numbers = self.consumer("assigned", **self.there), itertools.count()
+
+        def commit():
+            consumer.commit(offsets=[kafka.TopicPartition("t", 0, 1, str(next(numbers)))], asynchronous=False)
+
+        commit()
+        promotion = self.background("promote", *self.migration("promote", "--yes"))
+        self.wait_until(lambda: commit() or "assigned: its consumers still commit" in promotion.errors.read_text(), "the wait")
+        promotion.process.send_signal(signal.SIGSTOP)
+        self.await_all(self.source_admin.create_partitions([kafka.admin.NewPartitions("t", 2)]))
+        self.create("late")
+        promotion.process.send_signal(signal.SIGCONT)
+        self.assertEqual((promotion.finish(), promotion.lines()), (1, ["topic late: it was created at the source during the promotion",
+                                                                      "topic t: it has 2 partitions at the source, and 1 here"]))
 
     def test_scram_with_only_the_documented_rights(self):
         admin = kafka.admin

@@ -93,7 +93,7 @@ void add_subcommands(cmdline::App& app, Options& options) {
     promote->add_flag("--force", options.is_forced,
                       "promote the mirrors as they are, without asking the source");
     cli::add_duration(*promote, "--wait", options.member_wait, {}, seconds(3600),
-                      "how long to wait for group members to leave the source");
+                      "how long to wait for consumers to leave the source");
 }
 
 Result<Properties> source_properties(const Arguments& arguments) {

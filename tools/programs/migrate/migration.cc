@@ -49,11 +49,6 @@ std::string find_conflict(const TopicPair& topic, const std::string& cluster_id)
     return "";
 }
 
-const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name) {
-    const auto found = std::ranges::lower_bound(topics, name, {}, &TopicPair::name);
-    return found != topics.end() && found->name == name ? &*found : nullptr;
-}
-
 Result<void> add_orphans(Target& target, std::vector<SourceTopic>& topics) {
     const std::vector<std::string> mirrors = MORTAR_TRY(list_mirrors(target));
     const std::size_t count = topics.size();
@@ -141,6 +136,11 @@ std::string TopicPair::find_missing() const {
                                partitions[i].stable_end - 1);
     }
     return "";
+}
+
+const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name) {
+    const auto found = std::ranges::lower_bound(topics, name, {}, &TopicPair::name);
+    return found != topics.end() && found->name == name ? &*found : nullptr;
 }
 
 Result<std::vector<std::string>> list_mirrors(Target& target) {

@@ -57,6 +57,8 @@ struct TopicPair : SourceTopic {
     std::string find_missing() const;
 };
 
+// The topics must be sorted by name. Null if none has it.
+const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name);
 // By their Kafka names.
 Result<std::vector<std::string>> list_mirrors(Target& target);
 // Prints the problem of each. Returns their number.

@@ -16,6 +16,8 @@ namespace {
 
 constexpr std::chrono::milliseconds PROMOTION_POLL_INTERVAL(500);
 constexpr std::chrono::seconds LAST_RECORDS_PATIENCE(3);
+// Clients commit every 5 seconds by default.
+constexpr std::chrono::seconds COMMIT_SILENCE(6);
 constexpr std::uint64_t AGE_STEP_COUNT = 16;
 
 bool confirm_promotion(const Options& options, std::size_t count) {
@@ -67,26 +69,69 @@ Result<std::vector<TopicPair>> survey_for_promotion(const Migration& migration) 
     }
 }
 
-// False if one stays in use at the source, and so may commit further offsets.
+// A consumer that assigns its own partitions is no member of its group, so only its commits show that it runs.
+class CommitWatch {
+  public:
+    void observe(const std::vector<SourceGroup>& groups) {
+        for (const SourceGroup& group : groups) {
+            const SourceGroup before = std::exchange(seen_[group.name], group);
+            if (is_first_ || before.has_members || group.has_members ||
+                before.offsets == group.offsets)
+                continue;
+            committer_ = group.name;
+            silent_since_ = SteadyClock::now();
+        }
+        is_first_ = false;
+    }
+
+    bool is_silent() const { return SteadyClock::now() >= silent_since_ + COMMIT_SILENCE; }
+    // The last group that committed without members, or empty.
+    const std::string& committer() const { return committer_; }
+
+  private:
+    std::map<std::string, SourceGroup> seen_;
+    bool is_first_ = true;
+    std::string committer_;
+    SteadyClock::time_point silent_since_ = SteadyClock::now();
+};
+
+bool has_unread_records(const std::vector<TopicPair>& topics, const SourceGroup& group) {
+    return std::ranges::any_of(group.offsets, [&topics](const auto& each) {
+        return each.second.offset <
+               find_pair(topics, each.first.first)->mirror().ends[each.first.second];
+    });
+}
+
+// False if a group stays in use at the source, and so may commit further offsets.
 Result<bool> copy_final_offsets(const Migration& migration, const std::vector<TopicPair>& topics) {
     const auto deadline =
         SteadyClock::now() + std::chrono::milliseconds(migration.options.member_wait.to_ms());
-    for (std::string awaited;; std::this_thread::sleep_for(PROMOTION_POLL_INTERVAL)) {
+    CommitWatch watch;
+    for (std::string noted;; std::this_thread::sleep_for(PROMOTION_POLL_INTERVAL)) {
         const std::vector<SourceGroup> groups = MORTAR_TRY(migration.groups_of(topics));
-        const auto used = std::ranges::find_if(groups, &SourceGroup::has_members);
-        if (used == groups.end()) {
+        watch.observe(groups);
+        const bool may_advance =
+            !watch.is_silent() &&
+            std::ranges::any_of(groups, std::bind_front(has_unread_records, std::cref(topics)));
+        std::string use;
+        if (const auto used = std::ranges::find_if(groups, &SourceGroup::has_members);
+            used != groups.end()) {
+            use = fmt::format("group {}: it has members at the source", used->name);
+        } else if (may_advance && !watch.committer().empty()) {
+            use = fmt::format("group {}: its consumers still commit at the source",
+                              watch.committer());
+        }
+        const bool is_late = SteadyClock::now() >= deadline;
+        if (use.empty() && (is_late || !may_advance)) {
             for (const SourceGroup& group : groups)
                 MORTAR_TRY(migration.commit(group, topics, true));
             return true;
         }
-        if (SteadyClock::now() >= deadline) {
-            print_result(
-                fmt::format("group {}: it has members at the source: stop them", used->name));
+        if (is_late) {
+            print_result(use + ": stop them");
             return false;
         }
-        if (std::exchange(awaited, used->name) != used->name)
-            print_note(
-                fmt::format("waiting for the members of group {} to leave the source", awaited));
+        if (std::exchange(noted, use) != use && !use.empty()) print_note("waiting for " + use);
     }
 }
 
@@ -113,14 +158,18 @@ Result<std::vector<wire::MirrorAge>> ages_of(Source& source, const TopicPair& to
 }
 
 // Nothing can fence the source's producers, so this is asked just before and just after the promotion.
-Result<bool> is_source_unchanged(Source& source, std::vector<TopicPair> topics) {
-    std::vector<SourceTopic> current(topics.begin(), topics.end());
-    MORTAR_TRY(source.fill_offsets(current));
-    for (std::size_t i = 0; i < topics.size(); ++i) {
-        topics[i].partitions = current[i].partitions;
-        topics[i].problem = find_obstacle(topics[i]);
+Result<bool> is_source_unchanged(const Migration& migration, const std::vector<TopicPair>& topics) {
+    std::vector<TopicPair> current = MORTAR_TRY(migration.survey());
+    for (TopicPair& topic : current) {
+        if (!topic.problem.empty()) continue;
+        if (const TopicPair* known = find_pair(topics, topic.name)) {
+            topic.here = known->here;
+            topic.problem = find_obstacle(topic);
+        } else if (!topic.is_promoted()) {
+            topic.problem = "it was created at the source during the promotion";
+        }
     }
-    return print_problems(topics) == 0;
+    return print_problems(current) == 0;
 }
 
 Result<void> compare_for_promotion(const Migration& migration, std::vector<TopicPair>& topics) {
@@ -154,12 +203,12 @@ Result<int> run_promote(const Migration& migration) {
         requests.push_back({topic.mirror().topic_id, topic.mirror().ends, std::move(ages)});
     }
     if (!MORTAR_TRY(copy_final_offsets(migration, topics))) return refuse_promotion();
-    if (!MORTAR_TRY(is_source_unchanged(migration.source, topics))) return refuse_promotion();
+    if (!MORTAR_TRY(is_source_unchanged(migration, topics))) return refuse_promotion();
     for (std::size_t i = 0; i < topics.size(); ++i) {
         MORTAR_TRY(migration.target.ask(std::move(requests[i])));
         print_result("promoted " + topics[i].name);
     }
-    if (MORTAR_TRY(is_source_unchanged(migration.source, topics))) return cli::EXIT_DONE;
+    if (MORTAR_TRY(is_source_unchanged(migration, topics))) return cli::EXIT_DONE;
     print_note(
         "a producer wrote to the source during the promotion: stop it, and send those records "
         "again");

@@ -11,7 +11,7 @@ ROOT = pathlib.Path(sys.argv.pop(1)).resolve()
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "tools/dev/mutation"))
 from mutant_file import Broken, Mutant, Sources, describe_change, tokens
-from seed_search import Recipe, SeedFile, ends_in_older_format, seeds_that_reach
+from seed_search import Recipe, SeedFile, ends_in_older_format, replay_arguments, seeds_that_reach
 
 SOURCE = """void save() {
     write(file, "a // b");
@@ -76,6 +76,10 @@ class SeedRecipes(InDirectory):
     def test_an_old_file_keeps_its_single_broker(self):
         file = SeedFile.read(self.write("a.seed", "# bug\nversion 2\nseed 4\nnemesis none\ndrawn-from kill\npin groups 0\n"))
         self.assertEqual(file.recipe, Recipe.parse("sweep 1..9 --nemesis kill --nodes 1 --set groups=0"))
+
+    def test_only_the_files_of_handler_runs_get_a_handler(self):
+        kinds = {(path.parent.name, "--handler" in replay_arguments(path)) for path in ROOT.glob("seeds/**/*.seed")}
+        self.assertEqual(kinds, {("seeds", False), ("handler", True)})
 
     def test_a_run_that_is_raised_to_the_newest_format_counts_as_current(self):
         report = "    a comment on format 1\n    scrub_pause_ms     500  ms       format          {}\n    1  format: a directory is converted\n"

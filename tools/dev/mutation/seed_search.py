@@ -13,6 +13,8 @@ from mutant_file import ROOT, Broken, Mutant
 
 EXACT_VERSION_MIN = 7  # as in sim/run/seed_file.cc
 CLAIMS = ("reaches", "mutant")
+HANDLER_MARK = "# handler run:"  # as in sim/handler/seed_mark.h
+HANDLER = "sed -u s/.*/ack/"  # as in tests/sim.cmake
 SEEDS_AT_A_TIME = 20
 CANDIDATES_MAX = 3  # from each source of earlier runs, which may be of other code
 FAILED = (1, 4, 5, 134, 136, 139)  # exit codes
@@ -82,6 +84,14 @@ class SeedFile:
                           *(f"pin {name} {value}" for name, value in self.recipe.pins), *(self.faults or ()), ""])
 
 
+def is_handler_run(text: str) -> bool:
+    return HANDLER_MARK in text
+
+
+def replay_arguments(path: pathlib.Path) -> list[object]:
+    return ["replay", path, *(["--handler", HANDLER] if is_handler_run(path.read_text(encoding="utf-8")) else [])]
+
+
 def seeds_that_reach(state: pathlib.Path, events: list[str]) -> list[int]:
     """The clean runs of a sweep's --state file that reached all the events."""
     wanted = [re.compile(rf"[ ,]{re.escape(encoded(event))}:\d") for event in events]
@@ -129,7 +139,7 @@ class Search:
         file = SeedFile.read(path)
         if file.version < EXACT_VERSION_MIN:
             return f"scenario version {file.version}"
-        code, text = self.runner.run(self.sim, "replay", "--expect-rare", "--verbose", path)
+        code, text = self.runner.run(self.sim, *replay_arguments(path), "--expect-rare", "--verbose")
         if code not in (0, 3):
             raise Broken(f"its run fails:\n{text}")
         if code != 0:
@@ -137,7 +147,7 @@ class Search:
         if not file.recipe.pins_older_format() and ends_in_older_format(text):
             return "ends in an older storage format"
         for name in file.named("mutant") if with_mutants else []:
-            if self.trial(name).run("sim", "replay", path)[0] not in FAILED:
+            if self.trial(name).run("sim", *replay_arguments(path))[0] not in FAILED:
                 return f"passes with the mutant {name}"
         return ""
 
@@ -148,6 +158,8 @@ class Search:
         current = dataclasses.replace(file, version=self.version, recipe=Recipe.of(file.recipe.nemesis, pins))
         mutants = file.named("mutant")
         found = self.failing_runs(current, self.trial(mutants[0])) if mutants else self.reaching_runs(current)
+        if is_handler_run(str(file)):
+            found = self.other_timings(current)
         newest = current if file.recipe.pins_older_format() else dataclasses.replace(current, recipe=current.recipe.in_newest_format())
         for candidate in itertools.chain((same for same in dict.fromkeys([current, newest]) if same != file), found):
             text = self.frozen(candidate)
@@ -158,15 +170,18 @@ class Search:
 
     def may_replace(self, file: SeedFile, text: str) -> bool:
         """Only a file that pins an older storage format may end in one."""
-        return file.recipe.pins_older_format() or not ends_in_older_format(self.runner.run(self.sim, "replay", "--verbose", self.scratch(text))[1])
+        replay = replay_arguments(self.scratch(text))
+        return file.recipe.pins_older_format() or not ends_in_older_format(self.runner.run(self.sim, *replay, "--verbose")[1])
 
     def frozen(self, candidate: SeedFile) -> str | None:
         path = self.scratch(candidate)
         for name in candidate.named("mutant"):
-            if self.trial(name).run("sim", "replay", path)[0] not in FAILED:
+            if self.trial(name).run("sim", *replay_arguments(path))[0] not in FAILED:
                 return None
         was_drawn = candidate.faults is None
-        code, text = self.runner.run(self.sim, "freeze", "--tries", "1", path)
+        # `sim freeze` takes no handler.
+        command = [*replay_arguments(path), "--expect-rare"] if is_handler_run(str(candidate)) else ["freeze", "--tries", "1", path]
+        code, text = self.runner.run(self.sim, *command)
         if code not in (0, 3):
             self.failures.append(f"{text.strip()}\n{candidate}")
         # Listing the faults must not have changed the run.
@@ -179,7 +194,7 @@ class Search:
             return None
         source, small = self.scratch(text), self.work / "small.seed"
         small.unlink(missing_ok=True)
-        code, output = trial.run("sim", "replay", source, "--minimize", small, "--for", f"{self.minimize_seconds}s")
+        code, output = trial.run("sim", *replay_arguments(source), "--minimize", small, "--for", f"{self.minimize_seconds}s")
         if code == 2:
             raise Broken(output.strip())
         return self.frozen(dataclasses.replace(SeedFile.read(small), head=SeedFile.read(source).head)) if small.exists() else None

@@ -47,9 +47,9 @@ class LeaseBacked : public Checker {
     void on_group_view(const GroupView& view) override {
         if (!view.lease_ended_at) return;
         std::uint64_t sent = 0;
-        // Expiry also moves next_first, and needs no lease. An added partition starts at 1.
+        // Expiry and gaps also move next_first, and need no lease. An added partition starts at 1.
         for (const Delivery::PartitionState& state : view.partitions)
-            sent += state.next_first.value - 1 - state.expired;
+            sent += state.next_first.value - 1 - state.expired - state.skipped;
         const std::uint64_t before =
             sent_.try_emplace({view.leader_epoch, *view.lease_ended_at, view.group_id}, sent)
                 .first->second;

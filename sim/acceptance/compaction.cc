@@ -36,9 +36,10 @@ class CompactedTableTest {
             &CompactedTableTest::corrupt_leaders_companion, &CompactedTableTest::restore,
             &CompactedTableTest::restart_while_tombstones_age};
         MORTAR_TRY(call([this](Fiber& fiber) { return table_.create(fiber); }));
-        // The limit does not apply to `compact` alone.
+        // The limit does not apply to `compact` alone. With this ratio, only the lag and tombstones start further passes.
         MORTAR_TRY(configure({{"cleanup.policy", "compact"},
                               {"retention.ms", "1"},
+                              {"min.cleanable.dirty.ratio", "1"},
                               {"delete.retention.ms", "500"},
                               {"max.compaction.lag.ms", "1000"}}));
         MORTAR_TRY(overwrite());

@@ -136,6 +136,7 @@ class ImportEpisode final : public Episode {
         MORTAR_TRY(declare(fiber, {{"retention.ms", std::to_string(2 * HOUR_MS)}}));
         wire::MirrorState mirror = MORTAR_TRY(describe(fiber, link()));
         raise_starts(mirror);
+        if (rng_.one_in(2)) mirror.ends = starts_;  // as if they had been read long ago
         for (int attempt = 0;; ++attempt) {
             is_paused_ = attempt >= 3;
             promoting_.notify_all();

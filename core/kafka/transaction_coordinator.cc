@@ -147,6 +147,11 @@ TransactionCoordinator::Outcome TransactionCoordinator::end(Fiber& fiber,
     const Transaction* transaction = store_.table().find(claim.id);
     if (transaction == nullptr) return {Code::INVALID_PRODUCER_ID_MAPPING};
     const Transaction::Verdict verdict = transaction->check_end(claim.producer, ending);
+    // With KIP-890, a race in the Java client lets a commit overtake all its batches, and this error would end the producer.
+    // It sends the batches before it retries.
+    if (verdict.code == Code::INVALID_TXN_STATE && ending.bumps_epoch && !verdict.is_repeated &&
+        std::exchange(store_.entry(claim.id).early_committer, claim.producer) != claim.producer)
+        return {Code::CONCURRENT_TRANSACTIONS};
     if (verdict.code != Code::NONE) return {verdict.code};
     MORTAR_SOMETIMES(verdict.is_repeated, "transaction: an EndTxn is repeated");
     if (verdict.is_repeated) return {Code::NONE, transaction->producer};

@@ -34,6 +34,7 @@ class TransactionStore {
         MonoTime due = NEVER;
         TransactionPartitions::Unmarked unmarked;
         bool is_completion_unsaved = false;
+        Producer early_committer;  // the last that asked to commit before its transaction began
         // Of the newest connections over which its producer has sent offsets, and other requests.
         MonoTime offsets_connected_at;
         MonoTime connected_at;

@@ -199,9 +199,13 @@ void step_end_transaction(Trial& trial) {
         return end_transaction(trial, transaction, commits);
     const bool is_repeated = !transaction.has_kip_890 &&
                              transaction.state == (commits ? "CompleteCommit" : "CompleteAbort");
-    trial.talk.check(route_of<EndTxn>(trial, transaction),
-                     EndTxn{transaction.id, transaction.producer, commits},
-                     {is_repeated ? NO_ERROR : INVALID_TXN_STATE});
+    const Route route = route_of<EndTxn>(trial, transaction);
+    const EndTxn request{transaction.id, transaction.producer, commits};
+    auto response = trial.talk.call(route, request);
+    // A leader may ask for one retry, in case the commit has overtaken its batches.
+    if (transaction.has_kip_890 && response.error == CONCURRENT_TRANSACTIONS)
+        response = trial.talk.call(route, request);
+    trial.talk.compare({is_repeated ? NO_ERROR : INVALID_TXN_STATE}, response);
 }
 
 void end_transaction(Trial& trial, ModelTransaction& transaction, bool commits) {

@@ -87,6 +87,16 @@ class Coordinator(TransactionCase):
             self.assertEqual(self.end(producer), "NONE")
             self.assertEqual((self.visible(), self.offsets("g")), (["open", "later"] * 2, {"orders": 3}))
 
+    def test_a_commit_that_overtakes_its_batches_gets_one_retry(self):
+        self.start_with_topics()
+        producer = self.init()
+        self.assertEqual(self.client.call("EndTxn", 5, commit=True, **producer)["error"], "CONCURRENT_TRANSACTIONS")
+        self.assertEqual(self.produce(producer, "x", "late"), "NONE")
+        self.assertEqual((self.end(producer), self.visible()), ("NONE", ["late"]))
+        producer["epoch"] += 1
+        errors = [self.client.call("EndTxn", 5, commit=True, **producer)["error"] for _ in range(2)]
+        self.assertEqual(errors, ["CONCURRENT_TRANSACTIONS", "INVALID_TXN_STATE"])
+
     def test_a_late_end_of_the_older_protocol_loses_its_connection(self):
         self.start_with_topics()
         producer, abandoned = self.init(), self.client

@@ -2,10 +2,13 @@
 """Topic settings, topic changes on followers, and what tools ask of a cluster. usage: topics_test.py BIN [TEST...]"""
 
 import contextlib
+import copy
+import http.server
 import json
 import select
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -237,6 +240,23 @@ class Cluster(Case):
         self.cluster = self.enterContext(SlowCluster(BIN, self.root / "slow", 1)).start()
         self.cluster.delay_syncs(50)
         self.assertEqual(len(churn(self.cluster.addresses, 64)), 64)
+
+    def test_the_cli_finds_a_topic_that_a_follower_does_not_know_yet(self):
+        cli = self.start(3).cli
+        cli("topics", "create", "t")
+        follower = copy.copy(self.followers()[0])
+
+        class Lagging(http.server.BaseHTTPRequestHandler):
+            def do_GET(self):
+                status, _, body = follower.request("/stats?topic=absent" if "topic=" in self.path else self.path)
+                self.wfile.write(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+
+        server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Lagging))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        self.cluster.nodes[0].admin = f"127.0.0.1:{server.server_port}"
+        self.assertEqual(self.native("t")["name"], "t")
+        cli("topics", "describe", "absent", code=4, says="there is no topic")
 
     def test_log_directories_have_the_sizes_of_the_logs(self):
         node = self.start().leader()

@@ -89,6 +89,20 @@ AdminPage ask_any_node(Fiber& fiber, Session& session, const std::string& target
     return failures;
 }
 
+// A follower may not have heard of a new topic or group yet. Its 404 stands only if the leader does not know better.
+AdminPage confirm_missing(Fiber& fiber, Session& session, const std::string& target,
+                          const char* member, AdminPage missing) {
+    const AdminPage list =
+        ask_node(fiber, session, session.answered_by.address, "/stats?group=*&limit=1",
+                 LEADER_ADMIN, session.connect_deadline());
+    const auto* json = std::get_if<ordered_json>(&list);
+    if (json == nullptr || !json->at(LEADER_ADMIN).is_string()) return missing;
+    AdminPage page = ask_node(fiber, session, json->at(LEADER_ADMIN).get<std::string>(), target,
+                              member, session.connect_deadline());
+    if (is_known_there(page)) return page;
+    return missing;
+}
+
 }  // namespace
 
 AdminPage ask_admin_at(Fiber& fiber, Session& session, const std::string& target,
@@ -96,7 +110,10 @@ AdminPage ask_admin_at(Fiber& fiber, Session& session, const std::string& target
     const MonoTime deadline = session.connect_deadline();
     while (true) {
         AdminPage page = ask_any_node(fiber, session, target, member);
-        if (std::holds_alternative<AdminRefusal>(page) || is_known_there(page)) return page;
+        const auto* refusal = std::get_if<AdminRefusal>(&page);
+        if (refusal != nullptr && refusal->http_status == HTTP_NOT_FOUND)
+            return confirm_missing(fiber, session, target, member, std::move(page));
+        if (refusal != nullptr || is_known_there(page)) return page;
         const ordered_json& leader = std::get<ordered_json>(page)[LEADER_ADMIN];
         const std::string leader_admin = leader.is_string() ? leader.get<std::string>() : "";
         if (!leader_admin.empty()) {

@@ -52,7 +52,8 @@ class Package(unittest.TestCase):
     def test_wheel(self):
         self.pip("wheel", self.repository / "tools/python")
         self.pip("install", "--target", self.site, *self.work.glob("mortarmq-*-py3-none-any.whl"))
-        self.assertEqual(sorted(path.name.partition("-")[0] for path in self.site.iterdir()), ["mortarmq", "mortarmq"])
+        self.assertEqual(sorted(path.name.partition("-")[0] for path in self.site.iterdir() if path.name != "__pycache__"),
+                         ["mortarmq", "mortarmq", "pytest_mortarmq.py"])
         self.assertTrue((self.site / "mortarmq/py.typed").exists())
         metadata, = self.site.glob("*.dist-info")
         self.assertIn("License: Apache-2.0", (metadata / "METADATA").read_text())

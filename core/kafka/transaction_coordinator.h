@@ -2,7 +2,7 @@
 // Shape:     a request first calls open, and then one other function before it suspends.
 // Errors:    as Kafka codes. An unknown outcome gets one that clients retry.
 // Suspends:  what takes Fiber&. The end of the term ends every wait.
-// Durable:   whatever returned NONE.
+// Durable:   a change that returned NONE, except for admit: its join is durable only when that ticket says OK.
 // Invariant: a commit is decided only after its joins and batches are committed. A marker is appended only after its decision is
 //            committed. The response and the id's next transaction come only after all markers are readable.
 #pragma once

@@ -75,7 +75,6 @@ Partition::Partition(const Parts& parts, PartitionKey key,
                      std::shared_ptr<PartitionLog> placeholder)
     : parts_(parts), key_(key), state_(State::UNOPENED), log_(std::move(placeholder)) {
     check_invariants();
-    event_times_ = {};
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
     parts_.replacer.reopen_later(key_);
 }
@@ -152,6 +151,7 @@ void Partition::take_log(OpenedLog opened) {
     replace_windows(std::move(opened.windows));
     uncommitted_batches_.on_truncated(log_->last_sequence());
     uncommitted_spans_ = std::move(opened.spans);
+    event_times_ = {};  // a repair may have replaced diverged records
     adopt_log(opened.known_committed);
     count_unflushed(log_->unflushed_bytes());
     parts_.listener.on_state_changed(*this);

@@ -117,5 +117,28 @@ TEST_F(SpanningPartition, salvages_what_follows_a_corrupt_batch) {
     });
 }
 
+TEST_F(SpanningPartition, forgets_the_event_times_of_records_that_a_repair_replaces) {
+    run([this](Fiber& fiber, Partition& partition) {
+        Record batch = spanning(RecordKind::NATIVE_BATCH, 10);
+        batch.sequence = Sequence(1);
+        batch.timestamp_unix_ms = 1000;
+        ASSERT_TRUE(partition.append(batch).ok());
+        ASSERT_TRUE(partition.make_durable(fiber).ok());
+        disk.flip("topics/1/0/" + segment_file_name(Sequence(1)),
+                  BLOCK_BYTES + MARK_BYTES + RECORD_LEN_FIELD_BYTES);
+        ASSERT_TRUE(partition.scrub(fiber, Sequence(1), 1).is(ErrorCode::CHECKSUM_MISMATCH));
+        batch.leader_epoch = LeaderEpoch(2);
+        batch.timestamp_unix_ms = 2000;
+        const auto fetch = [&batch](Fiber&, Sequence, Sequence) -> Result<ByteVector> {
+            ByteVector bytes;
+            encode_record(bytes, batch);
+            return bytes;
+        };
+        ASSERT_TRUE(partition.repair(fiber, Sequence(10), fetch).ok());
+        partition.event_times().on_read(batch);
+        EXPECT_EQ(partition.event_times().find(Sequence(5))->highest_unix_ms, 2000);
+    });
+}
+
 }  // namespace
 }  // namespace mortar::spanning_partition_test

@@ -141,6 +141,13 @@ TEST_F(BatchReplication, sends_no_batch_to_an_older_release) {
 class BatchUpgrade : public BatchReplication {
   protected:
     BatchUpgrade() : BatchReplication(3) {}
+
+    void fail_conversion(std::size_t node) {
+        nodes.at(node)->disk().faults().fails = [](const sim::DiskOperation& operation) {
+            return operation.path.starts_with("identity");
+        };
+    }
+    bool serves(std::size_t node) { return brokers.at(node)->replica_status().is_in_office; }
 };
 
 TEST_F(BatchUpgrade, commits_the_first_batch_without_a_refusal) {
@@ -159,9 +166,7 @@ TEST_F(BatchUpgrade, commits_the_first_batch_without_a_refusal) {
 TEST_F(BatchUpgrade, stores_no_batch_until_the_directory_is_converted) {
     run(1, [&] {
         publish_batch("plain", 10);
-        nodes[2]->disk().faults().fails = [](const sim::DiskOperation& operation) {
-            return operation.path.starts_with("identity");
-        };
+        fail_conversion(2);
         manage("", wire::ManageAction::RAISE_FORMAT);
         publish_batch("batched", 10);
         pause(seconds(3));
@@ -170,6 +175,24 @@ TEST_F(BatchUpgrade, stores_no_batch_until_the_directory_is_converted) {
         nodes[2]->disk().faults().fails = nullptr;
         expect_node_0_to_serve_all();
         EXPECT_TRUE(holds_batch(2, "batched"));
+    });
+}
+
+TEST_F(BatchUpgrade, has_a_new_leader_convert_its_directory_before_it_serves) {
+    run(1, [&] {
+        publish_batch("plain", 10);
+        fail_conversion(1);
+        fail_conversion(2);
+        manage("", wire::ManageAction::RAISE_FORMAT);
+        fail_over();
+        pause(seconds(10));
+        EXPECT_FALSE(serves(1) || serves(2));
+        nodes[1]->disk().faults().fails = nodes[2]->disk().faults().fails = nullptr;
+        publish_batch("connects", 1);
+        pause(seconds(10));
+        publish_batch("batched", 10);
+        EXPECT_TRUE(holds_batch(1, "batched"));
+        EXPECT_EQ(read_values({}), expected);
     });
 }
 

@@ -70,7 +70,8 @@ class MemoryLog final : public ReplicatedLog {
             return make_error(ErrorCode::CHECKSUM_MISMATCH, "rotten");
         if (from <= snapshot_through_) return make_error(ErrorCode::NOT_FOUND, "in a snapshot");
         if (from <= trimmed_.last) return make_error(ErrorCode::NOT_FOUND, "trimmed");
-        return encode(from, through, max_bytes);
+        return encode(from == continues_batch ? Sequence(from.value - 1) : from, through,
+                      max_bytes);
     }
     RecordBytes encode(Sequence from, Sequence through, std::uint64_t max_bytes) const {
         auto bytes = std::make_shared<ByteVector>();
@@ -242,6 +243,7 @@ class MemoryLog final : public ReplicatedLog {
     int cut_count = 0;
     int repair_count = 0;
     Duration next_read_time;
+    Sequence continues_batch;  // a read from here begins one sequence earlier
     bool cannot_repair = false;
     bool cannot_truncate = false;
     bool is_one_segment = false;  // from the corrupt record on, so that a repair may end earlier

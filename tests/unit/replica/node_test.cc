@@ -763,6 +763,26 @@ TEST(ReplicaNode, measures_lag_in_bytes_and_time) {
     EXPECT_FALSE(is_in_sync_while_it_syncs(65, SOFT_GAP_BYTES / 64));
 }
 
+TEST(ReplicaNode, does_not_count_a_follower_whose_log_ends_inside_a_batch) {
+    Cluster cluster;
+    start_with_records(cluster);
+    cluster[2].kill(false);
+    cluster.publish();
+    cluster.world.run_for(seconds(1));
+    cluster[0].log().continues_batch = Sequence(21);
+    cluster[2].sim.restart();
+    cluster[2].start(3);
+    cluster.world.run_for(seconds(3));
+    EXPECT_NE(cluster.lines.find("follower_is_ahead"), std::string::npos);
+    EXPECT_EQ(cluster[2].log().records.size(), 20u);
+    const FollowerStatus follower = cluster[0].replica->status().followers[1];
+    EXPECT_TRUE(follower.is_installed && !follower.is_in_sync);
+    EXPECT_TRUE(cluster[0].replica->check_append(cluster[0].log()).ok());
+    cluster[1].kill(false);
+    cluster.world.run_for(seconds(10));
+    EXPECT_TRUE(cluster[0].replica->check_append(cluster[0].log()).is(ErrorCode::QUORUM_LOST));
+}
+
 TEST(ReplicaNode, counts_what_a_follower_lacks_that_is_away) {
     Cluster cluster;
     start_with_records(cluster);

@@ -12,7 +12,7 @@ namespace {
 constexpr std::size_t FETCHED_QUEUE_BYTES = 16u << 20;
 
 // A peer that fetches ahead cannot know where records begin. It gets a record with the range in which that begins, and again only
-// for a range in which none does.
+// if it asks for a single sequence. A large batch may cover dozens of ranges, which the peer drops once it has the batch.
 Result<RecordBytes> read_range(Fiber& fiber, ReplicatedLogs& logs, const peer::Fetch& request,
                                Sequence through) {
     // The response must fit into a frame, however much was requested.
@@ -20,8 +20,9 @@ Result<RecordBytes> read_range(Fiber& fiber, ReplicatedLogs& logs, const peer::F
     RecordBytes read =
         MORTAR_TRY(logs.find(request.log)->read_bytes(fiber, request.from, through, bytes_max));
     if (request.log == METADATA_LOG || read.first == request.from) return read;
+    if (request.from == request.through) return read;
     const Sequence next = MORTAR_TRY(parse_unverified_record(read.parts.front())).last().next();
-    if (next > through) return read;
+    if (next > through) return make_error(ErrorCode::OUT_OF_RANGE, "no record begins there");
     ReplicatedLog* log = logs.find(request.log);
     if (log == nullptr || log->flushed() < through) return make_error(ErrorCode::LOG_CLOSED);
     return log->read_bytes(fiber, next, through, bytes_max);

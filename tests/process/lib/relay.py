@@ -32,7 +32,7 @@ class Direction:
     """One direction of a link. Connections share its bandwidth in turns, so a heartbeat does not wait behind a bulk transfer."""
 
     def __init__(self):
-        self.delay_s = self.bytes_per_s = self.free_at = 0
+        self.delay_s = self.bytes_per_s = self.free_at = self.carried_bytes = 0
         self.lock = threading.Lock()
 
     def chunk_bytes(self):
@@ -41,6 +41,7 @@ class Direction:
     def transmit(self, size):
         """Returns when the last byte leaves."""
         with self.lock:
+            self.carried_bytes += size
             rate = self.bytes_per_s
             self.free_at = max(self.free_at, time.monotonic()) + (size / rate if rate else 0)
             return self.free_at

@@ -75,7 +75,7 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
             peer::decode<peer::Fetch>(ByteSpan(frame.head).subspan(peer::PEER_HEAD_BYTES)).value();
         ByteVector bytes;
         auto at = records.lower_bound(request.from);
-        if (at == records.end() || at->first > request.through) --at;
+        if (request.from == request.through && !records.contains(request.from)) --at;
         for (; at != records.end() && at->first <= request.through && at->first != corrupt &&
                bytes.size() < request.bytes_max;
              ++at)
@@ -136,6 +136,16 @@ TEST_F(ReadAheadTest, keeps_its_speed_when_ranges_end_inside_batches_and_gaps) {
     }
     ASSERT_TRUE(fetch_all().ok());
     EXPECT_LE(sent_bytes, total_bytes * 5 / 4);
+    EXPECT_LE(round_trips, total_bytes / WINDOW_BYTES * 2);
+}
+
+TEST_F(ReadAheadTest, passes_the_ranges_that_lie_inside_large_batches) {
+    for (int i = 0; i < 50; ++i) {
+        add(20, 10);
+        add(1, WINDOW_BYTES / 2, 5000);
+    }
+    ASSERT_TRUE(fetch_all().ok());
+    EXPECT_EQ(sent_bytes, total_bytes);
     EXPECT_LE(round_trips, total_bytes / WINDOW_BYTES * 2);
 }
 

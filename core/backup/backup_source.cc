@@ -253,7 +253,7 @@ Result<ByteVector> BackupSource::read_records(Fiber& fiber, const wire::BackupRe
     MORTAR_ASSERT(!piece.empty());  // or the client would ask for ever
     if (backup::needs_format_3(request.backup_id, metadata_.catalog())) {
         if (request.log.topic_id == metadata_.catalog().kafka_offsets_topic()) {
-            piece = MORTAR_TRY(backup::wrap_newer_group_records(piece));
+            piece = MORTAR_TRY(backup::wrap_newer_group_records(piece, metadata_.catalog()));
         } else if (!backup::are_plain_records(piece)) {
             piece = MORTAR_TRY(read_expanded(fiber, request));
         }

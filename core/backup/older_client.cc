@@ -11,6 +11,63 @@ namespace {
 
 constexpr std::uint16_t OLDER_FORMAT = 3;
 constexpr std::uint64_t BACKUP_ID_TAG = 0x4D4D51;
+// Not UTF-8, so no client's group has this name.
+constexpr std::string_view NO_GROUP = "\xff transaction";
+// Of a transaction's record, between its id and its partitions.
+constexpr std::size_t TRANSACTION_STATE_BYTES = 58;
+
+ByteVector group_record_of(GroupRecord type, std::string_view group, ByteSpan fields = {}) {
+    ByteVector value;
+    ByteWriter writer(value);
+    writer.u8(GROUP_RECORD_VERSION);
+    writer.u8(static_cast<std::uint8_t>(type));
+    writer.u16(static_cast<std::uint16_t>(group.size()));
+    writer.bytes(as_byte_span(group));
+    writer.bytes(fields);
+    return value;
+}
+
+// Passes these offsets, and returns one of their topics unless all are deleted.
+const Topic* skip_offsets(ByteReader& reader, std::uint32_t count, const Catalog& catalog) {
+    const Topic* found = nullptr;
+    for (; count > 0 && !reader.failed(); --count) {
+        const Topic* topic = catalog.find_topic(reader.id<TopicId>());
+        reader.bytes(2 + 8 + 4);     // partition, offset and leader epoch
+        reader.bytes(reader.u16());  // metadata
+        const auto created_by = reader.id<MutationId>();
+        if (topic != nullptr && topic->created_by == created_by) found = topic;
+    }
+    return found;
+}
+
+// A restore ends all transactions, so only the offsets of a commit matter. A record of format 3 holds those of one group.
+Result<ByteVector> stand_in_for_transaction(GroupRecord type, ByteReader reader,
+                                            const Catalog& catalog) {
+    ByteVector value = group_record_of(GroupRecord::GROUP_DELETED, NO_GROUP);
+    if (type != GroupRecord::TRANSACTION_COMMIT) return value;
+    reader.bytes(TRANSACTION_STATE_BYTES);
+    for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
+        reader.id<TopicId>();
+        reader.bytes(2 + 8);  // partition and last sequence
+    }
+    bool has_offsets = false;
+    for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
+        const std::string_view group = as_string_view(reader.bytes(reader.u16()));
+        const std::uint32_t count = reader.u32();
+        const ByteSpan offsets = ByteReader(reader).rest();
+        const Topic* topic = skip_offsets(reader, count, catalog);
+        if (topic == nullptr) continue;
+        if (has_offsets)
+            return beyond_format_3("a transaction's offsets for a second group, in topic " +
+                                   topic->name);
+        has_offsets = true;
+        value = group_record_of(GroupRecord::OFFSETS, group,
+                                offsets.first(offsets.size() - reader.remaining()));
+    }
+    if (!reader.finished())
+        return make_error(ErrorCode::INTERNAL, "a transaction's commit cannot be decoded");
+    return value;
+}
 
 }  // namespace
 
@@ -58,12 +115,12 @@ Error beyond_format_3(const Catalog& catalog, PartitionKey key, Sequence sequenc
 Error beyond_format_3(std::string_view what) {
     return make_error(ErrorCode::UPGRADE_REQUIRED,
                       fmt::format("this client's archives cannot hold {}: take the backup with the "
-                                  "mortarmq command of the broker's release",
+                                  "mortarmq command of the broker's release, or delete that topic",
                                   what));
 }
 
-// Sequences are dense, so each such record becomes one that deletes no offsets.
-Result<ByteVector> wrap_newer_group_records(ByteSpan records) {
+// Sequences are dense, so each such record becomes one of format 3.
+Result<ByteVector> wrap_newer_group_records(ByteSpan records, const Catalog& catalog) {
     ByteVector result;
     while (!records.empty()) {
         Record record = MORTAR_TRY(parse_record(records));
@@ -73,15 +130,17 @@ Result<ByteVector> wrap_newer_group_records(ByteSpan records) {
         ByteVector extensions;
         if (const auto head = read_group_record_head(reader);
             head && head->type > GroupRecord::GROUP_DELETED) {
-            if (head->is_of_transaction()) return beyond_format_3("Kafka transactions");
             append_extension(extensions, Extension::WRAPPED_VALUE, record.value);
             ByteWriter(extensions).bytes(record.extensions);
             const bool fits = extensions.size() <= RECORD_EXTENSIONS_BYTES_MAX;
             if (fits) record.extensions = extensions;
-            // Only an update of members can be too large. The group is then emptied, and they join again.
-            const GroupRecord type = fits ? GroupRecord::OFFSETS_DELETED : GroupRecord::MEMBERSHIP;
-            ByteWriter(value).bytes(record.value.first(record.value.size() - reader.remaining()));
-            value[sizeof(GROUP_RECORD_VERSION)] = static_cast<std::byte>(type);
+            if (head->is_of_transaction()) {
+                value = MORTAR_TRY(stand_in_for_transaction(head->type, reader, catalog));
+            } else {
+                // Only an update of members can be too large. The group is then emptied, and they join again.
+                value = group_record_of(
+                    fits ? GroupRecord::OFFSETS_DELETED : GroupRecord::MEMBERSHIP, head->group);
+            }
             record.value = value;
         }
         encode_record(result, record);

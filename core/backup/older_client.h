@@ -13,13 +13,14 @@ bool needs_format_3(std::uint64_t backup_id, const Catalog& catalog);
 
 Result<ByteVector> encode_for_format_3(BackupManifest manifest);
 bool are_plain_records(ByteSpan records);
-// UPGRADE_REQUIRED.
+// UPGRADE_REQUIRED. what: names a topic.
 Error beyond_format_3(std::string_view what);
 Error beyond_format_3(const Catalog& catalog, PartitionKey key, Sequence sequence,
                       std::string_view what);
-// For records of $kafka.offsets. The second undoes the first, but an update of members that exceeds
-// RECORD_EXTENSIONS_BYTES_MAX leaves its group without members. The first refuses the records of transactions.
-Result<ByteVector> wrap_newer_group_records(ByteSpan records);
+// For records of $kafka.offsets. The second undoes the first, except beyond RECORD_EXTENSIONS_BYTES_MAX: such an update of members
+// leaves its group without members, and such a record of a transaction keeps only the offsets that it commits.
+// The first refuses a commit for several groups.
+Result<ByteVector> wrap_newer_group_records(ByteSpan records, const Catalog& catalog);
 Result<ByteVector> unwrap_group_records(ByteSpan records);
 
 }  // namespace mortar::backup

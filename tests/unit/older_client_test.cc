@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "core/kafka/group_table.h"
+#include "core/kafka/transaction_table.h"
 #include "core/log/record.h"
 
 namespace mortar::backup::older_client_test {
@@ -40,15 +40,40 @@ TEST(OlderClient, annex_leaves_no_trace_in_a_reader_that_does_not_know_it) {
     EXPECT_EQ(state_of(Catalog::decode(state_of(catalog, annex)).value()), state_of(catalog));
 }
 
-TEST(OlderClient, newer_group_records_are_hidden_and_come_back) {
-    const ByteVector usage = kafka::usage_record("g", {5, 6});
+ByteVector record_with(const ByteVector& value) {
     Record record;
     record.sequence = Sequence(1);
     record.leader_epoch = LeaderEpoch(1);
-    record.value = usage;
-    ByteVector original;
-    encode_record(original, record);
-    const ByteVector wrapped = wrap_newer_group_records(original).value();
+    record.value = value;
+    ByteVector bytes;
+    encode_record(bytes, record);
+    return bytes;
+}
+
+TEST(OlderClient, commit_keeps_the_offsets_of_one_group) {
+    const Catalog catalog = catalog_with(1, 1);
+    const Topic& topic = catalog.topics().begin()->second;
+    const PartitionKey key{topic.topic_id, PartitionIndex(0)};
+    kafka::Transaction commit;
+    commit.state = kafka::Transaction::State::COMMITTING;
+    commit.participants.partitions[key] = Sequence(9);
+    auto& groups = commit.participants.groups;
+    groups["g"][key] = {7, 1, "note", topic.created_by};
+    groups["of a deleted topic"][key] = {8, 1, "", MutationId(1)};
+    const kafka::TransactionTable table;
+    const ByteVector original = record_with(table.commit_record("t", commit));
+    const ByteVector wrapped = wrap_newer_group_records(original, catalog).value();
+    EXPECT_EQ(to_hex(parse_record(wrapped).value().value),
+              to_hex(kafka::offsets_record("g", groups["g"])));
+    EXPECT_EQ(unwrap_group_records(wrapped).value(), original);
+    groups["h"] = groups["g"];
+    EXPECT_TRUE(wrap_newer_group_records(record_with(table.commit_record("t", commit)), catalog)
+                    .is(ErrorCode::UPGRADE_REQUIRED));
+}
+
+TEST(OlderClient, newer_group_records_are_hidden_and_come_back) {
+    const ByteVector original = record_with(kafka::usage_record("g", {5, 6}));
+    const ByteVector wrapped = wrap_newer_group_records(original, Catalog()).value();
     EXPECT_EQ(to_hex(parse_record(wrapped).value().value),
               to_hex(kafka::offsets_deleted_record("g", {})));
     EXPECT_EQ(unwrap_group_records(wrapped).value(), original);

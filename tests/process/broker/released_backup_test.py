@@ -10,6 +10,7 @@ TESTS = Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TESTS / "process/kafka"), str(TESTS / "process/kafka/differential")]
 from connection import Connection
 from kafka_case import BIN, KafkaCase, main
+from log_requests import one
 from security_scenarios import acl, credential, log_in
 
 RELEASED = Path(sys.argv.pop(1)).resolve()
@@ -57,6 +58,28 @@ class ReleasedBackup(KafkaCase):
             self.assertEqual(self.cluster.cli("topics", "list"), "")
         self.assertEqual(log_in(self.connect(), credential("shop")), "accepted")
         self.assertEqual([each["name"] for each in self.connect().call("DescribeAcls")["resources"]], ["orders"])
+
+    def test_compaction_and_transactions_are_refused_only_while_their_records_remain(self):
+        self.start_frozen("format-4/transactions.tar.xz")
+        cli, client = self.cluster.cli, self.connect()
+        self.cluster.create_topic("orders")
+        cli("produce", "orders", given="first\nsecond\nthird\n")
+        for offset, commits in (1, True), (2, False):
+            given = client.call("InitProducerId", transactional_id="open", timeout=600_000)
+            producer = {"transactional_id": "open", "producer": given["producer"], "epoch": given["epoch"]}
+            client.call("TxnOffsetCommit", 5, group="billing", topics=one("orders", offset=offset), **producer)
+            self.assertEqual(client.call("EndTxn", 5, commit=commits, **producer)["error"], "NONE")
+        for topic, remedy in ("table", "delete"), ("payments", "purge"), ("promoted", "delete"), ("mirror", "delete"):
+            cli("backup", self.archive, code=4, says=f"topic {topic}")
+            cli("topics", remedy, topic, "--yes")
+        cli("produce", "payments", given="plain\n")
+        cli("backup", self.archive)
+        for programs in (RELEASED, BIN):
+            self.restore_with(programs)
+            self.assertEqual(cli("consume", "payments"), "plain\n")
+            self.assertEqual(self.read_in_group("billing", "orders"), "second\nthird\n")
+            self.assertNotIn("open", repr(self.connect().call("ListGroups", 2)))
+        self.assertEqual(self.connect().call("EndTxn", 5, commit=True, **producer)["error"], "PRODUCER_FENCED")
 
     def test_long_topic_ids(self):
         self.start_frozen("format-3/long-ids.tar.xz")

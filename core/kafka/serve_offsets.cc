@@ -300,7 +300,8 @@ TxnOffsetCommitResponse serve(Call& call, const TxnOffsetCommitRequest& request)
     using Joining = TransactionCoordinator::Joining;
     const auto [opened, transactions] = open_transaction(call, request.claim);
     if (opened == Code::NONE && call.version < TXN_OFFSETS_JOIN_VERSION &&
-        close_if_superseded(call, *transactions, request.claim, true))
+        close_if_superseded(call, *transactions, request.claim,
+                            TransactionCoordinator::Step::OFFSETS))
         return {};
     // The log is open by now, so this does not suspend.
     auto [code, groups] = opened == Code::NONE

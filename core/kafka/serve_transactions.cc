@@ -31,7 +31,9 @@ EndTxnResponse try_to_end(Call& call, const EndTxnRequest& request) {
     const auto [opened, coordinator] = open_transaction(call, request.claim);
     if (opened != Code::NONE) return {opened};
     const Transaction::Ending ending{request.commits, call.version >= FIRST_END_THAT_BUMPS};
-    if (!ending.bumps_epoch && close_if_superseded(call, *coordinator, request.claim)) return {};
+    if (!ending.bumps_epoch &&
+        close_if_superseded(call, *coordinator, request.claim, TransactionCoordinator::Step::END))
+        return {};
     const auto [code, producer] = coordinator->end(call.fiber, request.claim, ending);
     return {as_known_to(call, code), producer};
 }

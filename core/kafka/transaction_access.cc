@@ -77,9 +77,11 @@ OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim
 }
 
 bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
-                         const ProducerClaim& claim, bool has_offsets) {
-    if (coordinator.note_connection(claim, call.connected_at, has_offsets)) return false;
-    call.close_reason = "a transactional request arrived after its producer had connected again";
+                         const ProducerClaim& claim, TransactionCoordinator::Step step) {
+    if (coordinator.note_connection(claim, call.connected_at, step)) return false;
+    call.close_reason =
+        "a transactional request came on a connection older than the leader's term or its "
+        "producer's newest";
     return true;
 }
 

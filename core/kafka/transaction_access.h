@@ -25,7 +25,8 @@ OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim
                                     OffsetLog::Use use = OffsetLog::Use::READ);
 // Before KIP-890, nothing in a request says which transaction it belongs to. A client that still means it connects again.
 bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
-                         const ProducerClaim& claim, bool has_offsets = false);
+                         const ProducerClaim& claim,
+                         TransactionCoordinator::Step step = TransactionCoordinator::Step::JOIN);
 // Whether its transaction has added a group, but no offset of it.
 bool awaits_offsets(const Node& node, std::string_view id);
 

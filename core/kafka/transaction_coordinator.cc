@@ -58,10 +58,18 @@ Code TransactionCoordinator::check_producer(const ProducerClaim& claim) const {
 }
 
 bool TransactionCoordinator::note_connection(const ProducerClaim& claim, MonoTime connected_at,
-                                             bool has_offsets) {
+                                             Step step) {
     if (check_producer(claim) != Code::NONE) return true;
     TransactionStore::Entry& entry = store_.entry(claim.id);
-    MonoTime& newest = has_offsets ? entry.offsets_connected_at : entry.connected_at;
+    MonoTime& newest = step == Step::OFFSETS ? entry.offsets_connected_at : entry.connected_at;
+    // Only an earlier leader may have seen the later connection. A producer sends one request at a time, so that cannot be if this
+    // term has served it on this one.
+    const bool may_predate_term =
+        connected_at <= started_at_ && connected_at != newest && connected_at != entry.connected_at;
+    const Transaction& transaction = store_.at(claim.id);
+    if (may_predate_term && step != Step::JOIN && !transaction.is_idle() &&
+        transaction.shares_epoch())
+        return false;
     newest = std::max(newest, connected_at);
     return newest == connected_at;
 }

@@ -23,6 +23,7 @@ class TransactionCoordinator {
     };
     // Older clients add a partition or a group by a request of its own. With KIP-890, using it is enough.
     enum class Joining : std::uint8_t { EXPLICIT, IMPLICIT };
+    enum class Step : std::uint8_t { JOIN, OFFSETS, END };
 
     TransactionCoordinator(const OffsetLog::Parts& parts, Coordinator& groups,
                            const TransactionOptions& options,
@@ -38,9 +39,9 @@ class TransactionCoordinator {
 
     // Needs no open. It aborts what an earlier epoch of the producer has left open in the partition.
     Admitted admit(const ProducerClaim& claim, PartitionKey key, Joining joining);
-    // False if the producer has used a later connection, so that a request on this one may be from an earlier transaction.
+    // False if the producer may have used a later connection, so that a request on this one may be from an earlier transaction.
     // Offsets go to the group's coordinator, for which a client may keep another connection.
-    bool note_connection(const ProducerClaim& claim, MonoTime connected_at, bool has_offsets);
+    bool note_connection(const ProducerClaim& claim, MonoTime connected_at, Step step);
 
     // token_id: of the caller's named token, or 0.
     Outcome init(Fiber& fiber, const ProducerClaim& claim, std::int32_t timeout_ms,
@@ -60,6 +61,7 @@ class TransactionCoordinator {
     Outcome carry_out(Fiber& fiber, std::string_view id, Transaction next);
 
     Env& env_;
+    MonoTime started_at_ = env_.clock.now();
     Coordinator& groups_;
     TransactionOptions options_;
     EpochSource epochs_;

@@ -131,6 +131,38 @@ void interrupt_a_batch(Trial& trial) {
     start_cluster(trial);
 }
 
+ModelTransaction& draw_new_producer(Trial& trial, bool has_kip_890) {
+    ModelTransaction& transaction = draw_transaction(trial);
+    do {
+        replace_producer(trial, transaction);
+    } while (transaction.has_kip_890 != has_kip_890);
+    return transaction;
+}
+
+// The commit of one transaction reaches a new leader in the middle of the next, on a connection from before both.
+void delay_a_commit_across_terms(Trial& trial) {
+    const auto& brokers = trial.cluster.brokers();
+    if (brokers.size() == 1) return;
+    ModelTransaction& transaction = draw_new_producer(trial, false);
+    Conversation abandoned(trial.cluster, "abandoned");
+    for (const auto& broker : brokers)
+        abandoned.call(Route{0, broker->index(), 0, true}, ListGroups());
+    if (!trial.talk.require(abandoned.verdict())) return;
+    const EndTxn commit = prepare_commit(trial, transaction);
+    end_transaction(trial, transaction, true);
+    write_in_transaction(trial, transaction, {TRANSACTION_TOPIC, 0});
+    BrokerNode& deposed = *brokers[trial.leader];
+    trial.talk.note(deposed.name() + " loses power");
+    Site::power_off(deposed);
+    find_new_leader(trial, &deposed);
+    trial.cluster.start(deposed);
+    trial.cluster.wait(seconds(1));
+    const ExchangePtr late = abandoned.send(route_of<EndTxn>(trial, transaction), commit);
+    trial.talk.expect(abandoned.await(*late, Conversation::PATIENCE) && !late->body.ok(),
+                      "an EndTxn from before the leader's term loses its connection");
+    end_transaction(trial, transaction, false);
+}
+
 // No leader lasts as long as the timeout.
 void time_out_across_terms(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
@@ -207,6 +239,7 @@ void run_transaction_trial(Trial& trial, Site& site) {
         read_back_transactions(trial);
         step_fetch_stable_offsets(trial);
     }
+    if (trial.goes_on()) delay_a_commit_across_terms(trial);
     if (trial.goes_on()) interrupt_a_join(trial);
     if (trial.goes_on() && trial.rng.one_in(2)) compact_transaction_topic(trial);
     if (trial.goes_on()) restore_during_a_commit(trial, site);

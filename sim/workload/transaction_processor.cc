@@ -94,7 +94,7 @@ class PipelineProcessor final : public TransactionalProducer {
             const bool is_last = !faults_on();
             MORTAR_TRY(at_times(12) ? abort_before_batch(fiber) : transact(fiber));
             if (is_last) task().is_finished = true;
-            // In the older protocol, only a new epoch keeps such a request out of the next transaction across a failover.
+            // In the older protocol, only a new epoch keeps an abandoned batch or join out of the next transaction.
             if (has_abandoned_request_ && !has_kip_890()) MORTAR_TRY(initialize(fiber));
             if (!rng_.one_in(3)) MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 1'200))));
         }
@@ -173,16 +173,7 @@ class PipelineProcessor final : public TransactionalProducer {
         late_.close();
         disconnect();
         draw_versions(late_);
-        late_leader_epoch_ = newest_leader_epoch();
         return connect_to_leader(fiber, late_).ok();
-    }
-
-    LeaderEpoch newest_leader_epoch() const {
-        LeaderEpoch newest;
-        for (const auto& broker : state_.brokers) {
-            if (broker->is_ready()) newest = std::max(newest, broker->replica_view().leader_epoch);
-        }
-        return newest;
     }
 
     // The batch races with the abort, or follows it. In Kafka's older protocol it could leave a transaction that never ends.
@@ -204,12 +195,9 @@ class PipelineProcessor final : public TransactionalProducer {
         return {};
     }
 
-    // In the older protocol only the leader that has seen the newer connection can refuse it. So it comes when the next
-    // transaction is complete, and tears nothing if the leader has changed.
     Result<void> deliver_late_end(Fiber& fiber) {
         const auto response = late_.call(fiber, *std::exchange(late_end_, {}));
-        if (newest_leader_epoch() != late_leader_epoch_ || !state_.view.clocks_keep_margin ||
-            response.is(ErrorCode::TIMED_OUT))
+        if (!state_.view.clocks_keep_margin || response.is(ErrorCode::TIMED_OUT))
             return make_error(FENCED, "the transaction may have ended");
         MORTAR_SOMETIMES(!response.ok(), "pipeline: a late EndTxn loses its connection");
         pipeline_->checker.on_late_request(
@@ -260,7 +248,6 @@ class PipelineProcessor final : public TransactionalProducer {
     std::map<std::int32_t, std::int64_t> input_ends_;  // by task
     KafkaConnection filler_{node_, rng_};
     KafkaConnection late_{node_, rng_};
-    LeaderEpoch late_leader_epoch_;               // when late_ was opened
     std::optional<kafka_wire::EndTxn> late_end_;  // of its previous transaction
 };
 

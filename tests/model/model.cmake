@@ -150,5 +150,4 @@ add_storage_test(transactions marker_epoch_is_needed ONLY=is_whole NO_MARKER_EPO
 add_storage_test(transactions adoption_is_needed ONLY=is_whole NO_ADOPTION is_whole)
 add_storage_test(transactions sweep_is_needed ONLY=has_ended NO_SWEEP has_ended)
 add_storage_test(transactions newest_connection_is_needed "OLDER;ONLY=is_whole" NO_NEWEST_CONNECTION is_whole)
-# A limit, not a guard.
-add_storage_test(transactions late_end_tears_for_older_clients "OLDER;ONLY=is_whole" LATE_ACROSS_TERMS is_whole)
+add_storage_test(transactions connection_age_is_needed "OLDER;ONLY=is_whole" NO_CONNECTION_AGE is_whole)

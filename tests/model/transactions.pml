@@ -24,7 +24,7 @@
  *           NO_ADOPTION           it aborts a batch of the current epoch whose join was lost
  *           NO_SWEEP              it leaves such batches alone
  *           NO_NEWEST_CONNECTION  an EndTxn is served although a newer connection has used the id
- *           -DLATE_ACROSS_TERMS is a limit of the older protocol: such an EndTxn reaches a leader that has not seen the other.
+ *           NO_CONNECTION_AGE     or by a later leader, although its connection is older than that leader's term
  */
 #include "reach.pmh"
 
@@ -150,7 +150,7 @@ inline decide(outcome, bump) {
 
 inline start_term() {
     is_ending = PHASE_OF(NOW) >= COMMIT;
-#ifdef LATE_ACROSS_TERMS
+#ifdef NO_CONNECTION_AGE
     newest = 0;
 #endif
     is_initializing = false

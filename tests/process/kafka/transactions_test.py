@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Rights, limits, timeouts and recovery of the transaction coordinator. usage: transactions_test.py BIN [TEST...]"""
 
+import contextlib
 import json
 import shutil
 import time
@@ -11,7 +12,7 @@ from kafka_case import BIN, main
 
 # isort: split
 from batches import TRANSACTIONAL, batch
-from connection import CLOSED
+from connection import CLOSED, Connection
 from log_requests import one, only_partition
 from schemas import ERRORS
 from slow_cluster import HANG_MS, SlowCluster
@@ -143,6 +144,22 @@ class Slow(TransactionCase):
         self.node.config.write_text(json.dumps({name: value for name, value in json.loads(self.node.config.read_text()).items() if name != "listen_kafka"}))
         self.cluster.start()
         self.await_abort()
+
+    def test_late_requests_of_the_older_protocol_do_not_cross_a_failover(self):
+        self.start_with_topics(3)
+        early = {node.number: [self.enterContext(contextlib.closing(Connection(int(node.kafka.split(":")[1]), set()))) for _ in range(3)]
+                 for node in self.cluster.nodes}
+        producer, offsets = self.init(), {"group": "g", "topics": one("orders", offset=3)}
+        for api, fields in ("AddOffsetsToTxn", {"group": "g"}), ("EndTxn", {"commit": False}), ("AddOffsetsToTxn", {"group": "g"}):
+            self.assertEqual(self.ask(api, 3, **fields, **producer)["error"], "NONE")
+        self.cluster.leader().kill()
+        first, second, self.client = early[self.cluster.leader().number]
+        self.ask("DescribeTransactions", ids=["app"])
+        self.assertEqual(first.call("EndTxn", 3, commit=False, **producer), CLOSED)
+        self.assertEqual(second.call("TxnOffsetCommit", 3, **offsets, **producer), CLOSED)
+        self.ask("AddOffsetsToTxn", group="g", **producer)
+        self.ask("TxnOffsetCommit", 3, **offsets, **producer)
+        self.assertEqual((self.ask("EndTxn", 3, commit=True, **producer)["error"], self.offsets("g")), ("NONE", {"orders": 3}))
 
     def expect_fenced(self, producer, error):
         self.await_abort()

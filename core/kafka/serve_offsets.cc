@@ -16,6 +16,7 @@ constexpr std::size_t OFFSET_METADATA_BYTES_MAX = 4096;
 // Of OffsetCommit and OffsetFetch.
 constexpr std::int16_t OFFSETS_BY_ID_VERSION = 10;
 // Of TxnOffsetCommit.
+constexpr std::int16_t TXN_OFFSETS_RETRIED_VERSION = 2;
 constexpr std::int16_t TXN_OFFSETS_ABORTABLE_VERSION = 4;
 constexpr std::int16_t TXN_OFFSETS_JOIN_VERSION = 5;
 constexpr std::int16_t TXN_OFFSETS_BY_ID_VERSION = 6;
@@ -275,6 +276,33 @@ bool is_modern_member(const Coordinator& coordinator, const MemberClaim& claim) 
     return member != nullptr && !member->is_classic();
 }
 
+Code try_to_add_offsets(Call& call, const TxnOffsetCommitRequest& request,
+                        TxnOffsetCommitResponse& response) {
+    using Joining = TransactionCoordinator::Joining;
+    const auto [opened, transactions] = open_transaction(call, request.claim);
+    if (opened == Code::NONE && call.version < TXN_OFFSETS_JOIN_VERSION &&
+        close_if_superseded(call, *transactions, request.claim,
+                            TransactionCoordinator::Step::OFFSETS))
+        return Code::NONE;
+    // The log is open by now, so this does not suspend.
+    auto [code, groups] = opened == Code::NONE
+                              ? call.open_group(request.member.group, Right::CONSUME)
+                              : Call::OpenedGroup{transactional_commit_code(opened, call.version)};
+    auto [offsets, topics, codes] =
+        collect_offsets(call, code, request.topics, call.version >= TXN_OFFSETS_BY_ID_VERSION);
+    if (code == Code::NONE && request.member.group.empty()) code = Code::INVALID_GROUP_ID;
+    if (code == Code::NONE && !may_commit(call, request.member.group, topics, *groups))
+        code = Code::GROUP_AUTHORIZATION_FAILED;
+    if (code == Code::NONE && !offsets.empty()) {
+        code = transactions->add_offsets(
+            call.fiber, request.claim, request.member, std::move(offsets),
+            call.version >= TXN_OFFSETS_JOIN_VERSION ? Joining::IMPLICIT : Joining::EXPLICIT);
+    }
+    response.topics = codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes,
+                                     transactional_commit_code(code, call.version));
+    return code;
+}
+
 }  // namespace
 
 OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
@@ -297,28 +325,15 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
 }
 
 TxnOffsetCommitResponse serve(Call& call, const TxnOffsetCommitRequest& request) {
-    using Joining = TransactionCoordinator::Joining;
-    const auto [opened, transactions] = open_transaction(call, request.claim);
-    if (opened == Code::NONE && call.version < TXN_OFFSETS_JOIN_VERSION &&
-        close_if_superseded(call, *transactions, request.claim,
-                            TransactionCoordinator::Step::OFFSETS))
-        return {};
-    // The log is open by now, so this does not suspend.
-    auto [code, groups] = opened == Code::NONE
-                              ? call.open_group(request.member.group, Right::CONSUME)
-                              : Call::OpenedGroup{transactional_commit_code(opened, call.version)};
-    auto [offsets, topics, codes] =
-        collect_offsets(call, code, request.topics, call.version >= TXN_OFFSETS_BY_ID_VERSION);
-    if (code == Code::NONE && request.member.group.empty()) code = Code::INVALID_GROUP_ID;
-    if (code == Code::NONE && !may_commit(call, request.member.group, topics, *groups))
-        code = Code::GROUP_AUTHORIZATION_FAILED;
-    if (code == Code::NONE && !offsets.empty()) {
-        code = transactions->add_offsets(
-            call.fiber, request.claim, request.member, std::move(offsets),
-            call.version >= TXN_OFFSETS_JOIN_VERSION ? Joining::IMPLICIT : Joining::EXPLICIT);
+    TxnOffsetCommitResponse response;
+    const auto attempt = [&] { return try_to_add_offsets(call, request, response); };
+    // Newer clients retry, and may go on over another connection while this request waits.
+    if (call.version >= TXN_OFFSETS_RETRIED_VERSION) {
+        attempt();
+    } else {
+        retry_during_stall(call, attempt);
     }
-    return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes,
-                           transactional_commit_code(code, call.version))};
+    return response;
 }
 
 OffsetFetchResponse serve(Call& call, const OffsetFetchRequest& request) {

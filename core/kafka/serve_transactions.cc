@@ -9,8 +9,6 @@ constexpr std::int16_t FIRST_END_THAT_BUMPS = 5;
 // The first versions that know PRODUCER_FENCED: of InitProducerId, and of the others.
 constexpr std::int16_t FIRST_INIT_WITH_FENCED = 4;
 constexpr std::int16_t FIRST_WITH_FENCED = 2;
-constexpr Duration END_RETRY_TIME_MAX = seconds(8);
-constexpr Duration END_RETRY_INTERVAL = milliseconds(50);
 
 Code as_known_to(const Call& call, Code code, std::int16_t first_with_fenced = FIRST_WITH_FENCED) {
     return code == Code::PRODUCER_FENCED && call.version < first_with_fenced
@@ -25,6 +23,16 @@ TransactionCoordinator::Outcome init_transactional(const Call& call, const Produ
     if (timeout_ms <= 0 || milliseconds(timeout_ms) > coordinator->options().timeout_max)
         return {Code::INVALID_TRANSACTION_TIMEOUT};
     return coordinator->init(call.fiber, claim, timeout_ms, call.access.principal().token_id.value);
+}
+
+Code try_to_add_group(Call& call, const AddOffsetsToTxnRequest& request) {
+    auto [code, coordinator] = open_transaction(call, request.claim);
+    if (code == Code::NONE) code = call.open_group(request.group, Right::CONSUME).code;
+    if (code != Code::NONE) return code;
+    if (close_if_superseded(call, *coordinator, request.claim)) return Code::NONE;
+    Participants added;
+    added.groups.emplace(request.group, Offsets());
+    return as_known_to(call, coordinator->add(call.fiber, request.claim, std::move(added)));
 }
 
 EndTxnResponse try_to_end(Call& call, const EndTxnRequest& request) {
@@ -84,29 +92,16 @@ AddPartitionsToTxnResponse serve(Call& call, const AddPartitionsToTxnRequest& re
 }
 
 AddOffsetsToTxnResponse serve(Call& call, const AddOffsetsToTxnRequest& request) {
-    auto [code, coordinator] = open_transaction(call, request.claim);
-    if (code == Code::NONE) code = call.open_group(request.group, Right::CONSUME).code;
-    if (code != Code::NONE) return {code};
-    if (close_if_superseded(call, *coordinator, request.claim)) return {};
-    Participants added;
-    added.groups.emplace(request.group, Offsets());
-    return {as_known_to(call, coordinator->add(call.fiber, request.claim, std::move(added)))};
+    return {retry_during_stall(call, [&] { return try_to_add_group(call, request); })};
 }
 
-// KafkaJS does not retry, so a short stall would look like the failure of a transaction that then commits.
 EndTxnResponse serve(Call& call, const EndTxnRequest& request) {
-    Env& env = call.node.env;
-    const MonoTime deadline = env.clock.recent() + END_RETRY_TIME_MAX;
-    // It keeps all attempts in one term, which knows if the producer has moved on to another connection.
-    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
-    while (true) {
-        const EndTxnResponse response = try_to_end(call, request);
-        const bool is_unavailable = response.code == Code::COORDINATOR_NOT_AVAILABLE ||
-                                    response.code == Code::COORDINATOR_LOAD_IN_PROGRESS;
-        if (!is_unavailable || !term.ok() || !call.node.terms.enter().ok()) return response;
-        const MonoTime next = env.clock.now() + END_RETRY_INTERVAL;
-        if (next > deadline || !env.scheduler.sleep_until(call.fiber, next).ok()) return response;
-    }
+    EndTxnResponse response;
+    retry_during_stall(call, [&] {
+        response = try_to_end(call, request);
+        return response.code;
+    });
+    return response;
 }
 
 }  // namespace mortar::kafka

@@ -6,6 +6,8 @@ namespace mortar::kafka {
 namespace {
 
 constexpr std::string_view USE_TRANSACTIONAL_ID = "use transactional id";
+constexpr Duration STALL_RETRY_TIME_MAX = seconds(8);
+constexpr Duration STALL_RETRY_INTERVAL = milliseconds(50);
 
 bool covers_a_pattern_of(const Permissions& one, const Permissions& other) {
     return std::ranges::any_of(
@@ -83,6 +85,21 @@ bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
         "a transactional request came on a connection older than the leader's term or its "
         "producer's newest";
     return true;
+}
+
+Code retry_during_stall(const Call& call, const std::function<Code()>& attempt) {
+    Env& env = call.node.env;
+    const MonoTime deadline = env.clock.recent() + STALL_RETRY_TIME_MAX;
+    // It keeps all attempts in one term, which knows if the producer has moved on to another connection.
+    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    while (true) {
+        const Code code = attempt();
+        const bool is_unavailable =
+            code == Code::COORDINATOR_NOT_AVAILABLE || code == Code::COORDINATOR_LOAD_IN_PROGRESS;
+        if (!is_unavailable || !term.ok() || !call.node.terms.enter().ok()) return code;
+        const MonoTime next = env.clock.now() + STALL_RETRY_INTERVAL;
+        if (next > deadline || !env.scheduler.sleep_until(call.fiber, next).ok()) return code;
+    }
 }
 
 bool awaits_offsets(const Node& node, std::string_view id) {

@@ -1,6 +1,6 @@
 // How a request reaches the transaction coordinator, and which transactional ids its client may use (docs/transactions.md).
 // Errors:   TRANSACTIONAL_ID_AUTHORIZATION_FAILED; those of TransactionCoordinator::open.
-// Suspends: open_transactions, open_transaction.
+// Suspends: open_transactions, open_transaction, retry_during_stall.
 #pragma once
 
 #include "core/kafka/call.h"
@@ -27,6 +27,8 @@ OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim
 bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
                          const ProducerClaim& claim,
                          TransactionCoordinator::Step step = TransactionCoordinator::Step::JOIN);
+// For the requests that KafkaJS does not retry. A short stall would fail its transaction, or seem to fail one that then commits.
+Code retry_during_stall(const Call& call, const std::function<Code()>& attempt);
 // Whether its transaction has added a group, but no offset of it.
 bool awaits_offsets(const Node& node, std::string_view id);
 

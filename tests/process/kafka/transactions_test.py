@@ -278,6 +278,23 @@ class HangingSyncs(TransactionCase):
 
         self.wait_until(appends_during_a_sync, "pipelined batches")
 
+    def test_the_requests_for_offsets_outlast_a_stall(self):
+        self.start()
+        self.cluster.cli("topics", "create", "x")
+        self.client = self.connect()
+        producer = self.init()
+
+        def succeeds_at_once(api, **fields):
+            self.cluster.delay_syncs(HANG_MS)
+            self.client.send(api, 1, group="g", **fields, **producer)
+            time.sleep(3)
+            self.cluster.delay_syncs(0)
+            return "NONE" in repr(self.client.receive())
+
+        self.wait_until(lambda: succeeds_at_once("AddOffsetsToTxn"), "the group")
+        self.wait_until(lambda: succeeds_at_once("TxnOffsetCommit", topics=one("x", offset=0)), "its offset")
+        self.assertEqual((self.ask("EndTxn", 1, commit=True, **producer)["error"], self.offsets("g")), ("NONE", {"x": 0}))
+
     def test_a_commit_outlasts_slow_syncs_of_its_decision_and_its_marker(self):
         self.start()
         self.cluster.cli("topics", "create", "x")

@@ -163,6 +163,27 @@ void delay_a_commit_across_terms(Trial& trial) {
     end_transaction(trial, transaction, false);
 }
 
+// The Java client's commit can overtake all its batches.
+void commit_too_early(Trial& trial) {
+    const ModelTransaction& transaction = draw_new_producer(trial, true);
+    const Route route = route_of<EndTxn>(trial, transaction);
+    const EndTxn commit{transaction.id, transaction.producer, true};
+    trial.talk.check(route, commit, {CONCURRENT_TRANSACTIONS});
+    trial.talk.check(route, commit, {INVALID_TXN_STATE});
+}
+
+// The write of the decision times out, but one request is enough.
+void stall_a_commit(Trial& trial) {
+    constexpr Duration STALL = milliseconds(2'300);
+    ModelTransaction& transaction = draw_transaction(trial);
+    const EndTxn commit = prepare_commit(trial, transaction);
+    stall_log(trial, decisions_topic(trial), STALL);
+    const ExchangePtr exchange = trial.talk.send(route_of<EndTxn>(trial, transaction), commit);
+    const auto response = trial.talk.receive<EndTxn>(*exchange, STALL + Conversation::PATIENCE);
+    trial.talk.compare({NO_ERROR, response.next}, response);
+    end_transaction(trial, transaction, true);
+}
+
 // No leader lasts as long as the timeout.
 void time_out_across_terms(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
@@ -239,6 +260,8 @@ void run_transaction_trial(Trial& trial, Site& site) {
         read_back_transactions(trial);
         step_fetch_stable_offsets(trial);
     }
+    if (trial.goes_on()) commit_too_early(trial);
+    if (trial.goes_on()) stall_a_commit(trial);
     if (trial.goes_on()) delay_a_commit_across_terms(trial);
     if (trial.goes_on()) interrupt_a_join(trial);
     if (trial.goes_on() && trial.rng.one_in(2)) compact_transaction_topic(trial);

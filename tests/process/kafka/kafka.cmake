@@ -82,6 +82,7 @@ set_tests_properties(process.kafka_compacted_topics PROPERTIES DEPENDS process.r
 mortar_kafka_test(import import_test.py Operation Program.test_the_commands_of_the_guide)
 mortar_kafka_client_test(migration_access import_test.py Program.test_rights_and_refusals Program.test_properties_files)
 mortar_kafka_client_test(migration migration_test.py Topics)
+mortar_kafka_client_test(migration_three_brokers migration_test.py ThreeBrokers)
 mortar_kafka_client_test(migration_applications migration_test.py Applications)
 if(NOT MORTAR_ASAN)
   mortar_kafka_client_test(migration_kills migration_load_test.py Kills)

@@ -15,6 +15,7 @@ from differential import servers
 from example_case import PROMPT_COMPACTION, ExampleCase
 from kafka_case import PATIENCE_S, main
 from kafka_proxy import KafkaProxy
+from local_broker import free_ports
 from migration_case import MigrationCase
 
 COMPACTED = {"cleanup.policy": "compact", **PROMPT_COMPACTION}
@@ -237,6 +238,29 @@ class Topics(KafkaSourceCase):
         self.compact_away("table", end)
         self.migrate("copy", "--once", code=1, says="offset 1 was deleted on one side only")
 
+    def test_a_new_leader_may_have_compacted_less(self):
+        """Aborted transactions stand for what the old leader had removed, and a new topic for the other replica."""
+        cases = {"obsolete": ([("z", "old"), ("z", None)], "no difference"), "deleted": ([("x", "1"), ("x", None)], "no difference"),
+                 "undeleted": ([("z", "old"), ("k", None)], "offset 2 was deleted"), "missing": ([("z", "old"), ("x", "1")], "offset 4 was deleted")}
+        producer = self.transactional_producer()
+        for topic in cases:
+            self.create(topic, {"cleanup.policy": "compact"})
+            for offset, key in (2, "k"), (5, "z"):
+                producer.begin_transaction()
+                producer.produce(topic, "aborted", "aborted")
+                producer.flush(PATIENCE_S)
+                producer.abort_transaction(PATIENCE_S)
+                self.wait_until(lambda topic=topic, offset=offset: self.contents(topic, **self.there)[1] == offset, "the marker")
+                self.write(topic, ["kept"], key=key, timestamp=5)
+        self.migrate("copy", "--once")
+        self.delete(*cases)
+        for topic, (returned, verdict) in cases.items():
+            self.create(topic, {"cleanup.policy": "compact"})
+            records = [("k", "old"), ("k", "old"), ("k", "kept"), *returned, ("z", "kept")]
+            self.produce(topic, [{"key": key, "value": value, "timestamp": 5} for key, value in records], enable_idempotence=True, **self.there)
+            self.migrate("verify", "--topic", topic, code=int(verdict != "no difference"), says=verdict)
+        self.migrate("promote", "--yes", "--topic", "obsolete,deleted")
+
     def test_records_keep_their_age(self):
         limit_ms, now_ms = 160_000, int(time.time() * 1000)
         self.create("t", {"retention.ms": str(limit_ms)})
@@ -306,6 +330,37 @@ class Topics(KafkaSourceCase):
         for command in ("check", "copy --once", "verify", "promote --yes"):
             self.run_program("env", f"LD_PRELOAD={newer}", *self.migration(*command.split()))
         self.assertEqual(self.read_in_group("g", "t"), "c\n")
+
+
+class ThreeBrokers(MigrationCase, ExampleCase):
+    def test_the_only_bootstrap_server_is_killed(self):
+        self.installed(install_clients.broker_class_path)
+        [controller] = free_ports(1)
+        shared = {"default.replication.factor": 3, "num.partitions": 3, "offsets.topic.replication.factor": 3, "offsets.topic.num.partitions": 3}
+        brokers = [self.enterContext(servers.kafka(more=shared, node_id=node_id, controller_port=controller)) for node_id in (1, 2, 3)]
+        there = {"bootstrap_servers": f"127.0.0.1:{brokers[0].port}"}
+        self.start()
+
+        def advance(offset):
+            self.produce("t", [{"value": "v", "partition": partition} for partition in range(3)], enable_idempotence=True, **there)
+            offsets = [kafka.TopicPartition("t", partition, offset) for partition in range(3)]
+            for group in "abc":  # one for each coordinator
+                consumer = self.consumer(group, **there)
+                consumer.committed(offsets, PATIENCE_S)  # waits for the coordinator
+                consumer.commit(offsets=offsets, asynchronous=False)
+            self.wait_until(lambda: "t" in self.cluster.cli("topics", "list").split(), "the mirror")
+            self.wait_until(lambda: all(self.committed_offsets(group, "t", 3) == [offset] * 3 for group in "abc"), "the offsets")
+
+        self.source = ["--from", f"127.0.0.1:{brokers[2].port}"]
+        copier = self.start_copy()
+        advance(1)
+        brokers[2].process.kill()
+        self.source = ["--from", there["bootstrap_servers"]]
+        self.migrate("verify", says="3 records in 1 topic: no difference")
+        advance(2)
+        copier.is_expected_to_run = False
+        self.migrate("promote", "--yes")
+        self.assertEqual((copier.finish(), self.read_topic("t")), (0, "v\n" * 6))
 
 
 class Applications(KafkaSourceCase):

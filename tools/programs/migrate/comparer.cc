@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <thread>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "core/base/cleanup_policy.h"
 #include "tools/programs/migrate/mirror_cursor.h"
@@ -13,6 +15,9 @@ namespace {
 
 // About 90 MiB. With more, the partition is read again for each slice of its keys.
 constexpr std::size_t UNEXPLAINED_KEY_COUNT_MAX = 2'000'000;
+// A scan can fail while its partition moves to another broker.
+constexpr int SCAN_ATTEMPTS_MAX = 3;
+constexpr std::chrono::seconds SCAN_PAUSE(1);
 
 // Empty if they are equal.
 std::string_view differing_field(const kafka::Message& left, const kafka::Message& right) {
@@ -27,15 +32,16 @@ std::string_view differing_field(const kafka::Message& left, const kafka::Messag
 }
 
 // One pass over a partition. Compaction explains a record that only one side has if it is a tombstone, has no key, or a later
-// record has its key. DAMAGED describes a difference; OUT_OF_RANGE: a side was trimmed; LIMIT_REACHED: it needs more slices.
+// record has its key. That goes for a mirror too: Kafka's replicas compact by themselves, so a new leader may have records that
+// its predecessor had removed.
+// DAMAGED describes a difference; OUT_OF_RANGE: a side was trimmed; LIMIT_REACHED: it needs more slices.
 class PartitionScan {
   public:
     PartitionScan(const TopicPair& topic, std::uint16_t partition, std::size_t slice,
                   std::size_t slice_count)
         : key_(topic.key(partition)),
           end_(topic.mirror().ends[partition]),
-          source_compacts_(cleanup_policy(copied_settings(topic).kept).compacts),
-          copy_compacts_(source_compacts_ && !topic.mirror().is_mirror),
+          compacts_(cleanup_policy(copied_settings(topic).kept).compacts),
           slice_(slice),
           slice_count_(slice_count) {}
 
@@ -48,13 +54,12 @@ class PartitionScan {
                 event.kind == SourceEvent::Kind::FAILURE)
                 return make_error(ErrorCode::OUT_OF_RANGE, std::string(event.failure));
             while (!copy.is_at_end() && copy.offset() < event.offset) {
-                MORTAR_TRY(on_one_side(copy.offset(), copy.message(), source_compacts_,
-                                       "is not at the source"));
+                MORTAR_TRY(on_one_side(copy.offset(), copy.message(), "is not at the source"));
                 MORTAR_TRY(copy.next());
             }
-            if (event.kind == SourceEvent::Kind::END) return finish(target, event.offset);
+            if (event.kind == SourceEvent::Kind::END) return finish(target, start, event.offset);
             MORTAR_TRY(on_source_record(event, copy));
-            if (event.offset + 1 >= end_ && unexplained_.empty()) return equal_count_;
+            if (event.offset + 1 >= end_ && open_key_count() == 0) return equal_count_;
         }
     }
 
@@ -63,12 +68,23 @@ class PartitionScan {
         return std::hash<std::string_view>()(as_string_view(key));
     }
 
+    std::size_t open_key_count() const { return unexplained_.size() + missed_tombstones_.size(); }
+
+    void supersede(std::size_t hash) {
+        unexplained_.erase(hash);
+        missed_tombstones_.erase(hash);
+    }
+
     Result<void> on_source_record(const SourceEvent& record, MirrorCursor& copy) {
-        if (!unexplained_.empty() && record.message.key)
-            unexplained_.erase(hash_of(*record.message.key));
+        const kafka::NullableBytes key = record.message.key;
+        if (open_key_count() > 0 && key) supersede(hash_of(*key));
         if (record.offset >= end_) return {};
-        if (copy.offset() != record.offset)
-            return on_one_side(record.offset, record.message, copy_compacts_, "is missing here");
+        if (copy.offset() != record.offset) {
+            MORTAR_TRY(on_one_side(record.offset, record.message, "is missing here"));
+            if (key && !record.message.value && hash_of(*key) % slice_count_ == slice_)
+                missed_tombstones_.insert(hash_of(*key));
+            return {};
+        }
         const std::string_view field = differing_field(record.message, copy.message());
         if (!field.empty())
             return difference(record.offset, fmt::format("has another {} here", field));
@@ -77,23 +93,37 @@ class PartitionScan {
     }
 
     Result<void> on_one_side(std::uint64_t offset, const kafka::Message& message,
-                             bool other_compacts, std::string_view otherwise) {
-        if (!other_compacts) return difference(offset, otherwise);
+                             std::string_view otherwise) {
+        if (!compacts_) return difference(offset, otherwise);
         if (!message.key) return {};
         const std::size_t hash = hash_of(*message.key);
-        unexplained_.erase(hash);
+        supersede(hash);
         if (message.value && hash % slice_count_ == slice_) unexplained_[hash] = offset;
-        if (unexplained_.size() > UNEXPLAINED_KEY_COUNT_MAX)
+        if (open_key_count() > UNEXPLAINED_KEY_COUNT_MAX)
             return make_error(ErrorCode::LIMIT_REACHED);
         return {};
     }
 
-    Result<std::uint64_t> finish(Target& target, std::uint64_t source_end) {
+    // A tombstone that only the source has is harmless unless the copy still has a value for its key.
+    Result<void> find_undeleted(Target& target, std::uint64_t start) {
+        if (missed_tombstones_.empty()) return {};
+        for (MirrorCursor copy(target, key_, start, end_);;) {
+            MORTAR_TRY(copy.next());
+            if (copy.is_at_end()) return {};
+            const kafka::NullableBytes key = copy.message().key;
+            if (!key || !missed_tombstones_.contains(hash_of(*key))) continue;
+            unexplained_.erase(hash_of(*key));
+            if (copy.message().value) unexplained_[hash_of(*key)] = copy.offset();
+        }
+    }
+
+    Result<std::uint64_t> finish(Target& target, std::uint64_t start, std::uint64_t source_end) {
         // A new leader of the source may report less than its predecessor for a moment, so this is no lasting difference.
         if (source_end < end_)
             return make_error(ErrorCode::OUT_OF_RANGE,
                               fmt::format("it ends at offset {} at the source, and at {} here",
                                           source_end, end_));
+        MORTAR_TRY(find_undeleted(target, start));
         // A running copy may have brought a tombstone meanwhile that the source has removed already.
         for (MirrorCursor later(target, key_, end_, source_end); !unexplained_.empty();) {
             MORTAR_TRY(later.next());
@@ -117,12 +147,12 @@ class PartitionScan {
 
     PartitionKey key_;
     std::uint64_t end_;
-    bool source_compacts_;
-    bool copy_compacts_;
+    bool compacts_;
     std::size_t slice_;
     std::size_t slice_count_;
     std::unordered_map<std::size_t, std::uint64_t>
         unexplained_;  // offsets, by the hash of their key
+    std::unordered_set<std::size_t> missed_tombstones_;
     std::uint64_t equal_count_ = 0;
 };
 
@@ -132,18 +162,25 @@ Result<std::uint64_t> Comparer::compare(TopicPair& topic) {
     if (scanner_ == nullptr)
         scanner_ = MORTAR_TRY(SourceReader::open(migration_.source, SourceReader::Use::SCAN));
     std::uint64_t equal_count = 0;
+    int failure_count = 0;
     for (std::uint16_t i = 0; i < topic.shared_count() && topic.problem.empty();) {
         const Result<std::uint64_t> compared = compare_partition(topic, i);
         if (compared.is(ErrorCode::DAMAGED)) {
             MORTAR_TRY(migration_.stop(topic, compared.error().detail));
         } else if (compared.is(ErrorCode::OUT_OF_RANGE)) {
             SourceTopic now = topic;
-            MORTAR_TRY(migration_.source.fill_offsets(std::span(&now, 1)));
-            if (now.partitions[i].start <= topic.partitions[i].start)
+            Source& source = migration_.source;
+            MORTAR_TRY(source.retry([&] { return source.fill_offsets(std::span(&now, 1)); }));
+            if (now.partitions[i].start > topic.partitions[i].start) {
+                topic.partitions[i].start = now.partitions[i].start;
+            } else if (++failure_count < SCAN_ATTEMPTS_MAX) {
+                std::this_thread::sleep_for(SCAN_PAUSE);
+            } else {
                 topic.problem = fmt::format("partition {}: {}", i, compared.error().detail);
-            topic.partitions[i].start = now.partitions[i].start;
+            }
         } else {
             equal_count += MORTAR_TRY(compared);
+            failure_count = 0;
             ++i;
         }
     }
@@ -221,7 +258,7 @@ Result<void> Comparer::run_probes(Probes probes) {
     return {};
 }
 
-// The source may have compacted the probed record away, but whichever comes next must be in the copy too.
+// The source may have compacted the probed record away, but whichever comes next must not differ in the copy.
 Result<void> Comparer::compare_probed(TopicPair& topic, const SourceEvent& record) {
     if (!topic.problem.empty() || record.offset >= topic.mirror().ends[record.partition]) return {};
     MirrorCursor copy(migration_.target, topic.key(record.partition), record.offset,
@@ -229,6 +266,8 @@ Result<void> Comparer::compare_probed(TopicPair& topic, const SourceEvent& recor
     const Result<void> read = copy.next();
     if (read.is(ErrorCode::OUT_OF_RANGE)) return {};
     MORTAR_TRY(read);
+    // An earlier leader of the source may have compacted it away.
+    if (copy.is_at_end() && cleanup_policy(copied_settings(topic).kept).compacts) return {};
     if (!copy.is_at_end() && differing_field(record.message, copy.message()).empty()) return {};
     return migration_.stop(topic, fmt::format("partition {}: the record at offset {} differs from "
                                               "its copy: the source was truncated or re-created",

@@ -92,7 +92,7 @@ class Copier {
 
     Result<void> run_round() {
         const std::uint64_t began_unix_ms = now_unix_ms();
-        topics_ = MORTAR_TRY(migration_.survey());
+        topics_ = MORTAR_TRY(options_.once ? migration_.survey() : migration_.survey_at_once());
         MORTAR_TRY(comparer_.compare_edges(topics_));
         for (TopicPair& topic : topics_) {
             if (pump_.failures().contains(topic.name))

@@ -162,6 +162,18 @@ std::size_t print_problems(const std::vector<TopicPair>& topics) {
 }
 
 Result<std::vector<TopicPair>> Migration::survey(bool asks_target) const {
+    std::optional<std::vector<TopicPair>> topics;
+    const Result<void> done = source.retry([&]() -> Result<void> {
+        topics = MORTAR_TRY(survey_at_once(asks_target));
+        if (std::ranges::none_of(*topics, &SourceTopic::lacks_leader)) return {};
+        return make_error(ErrorCode::TIMED_OUT);
+    });
+    // If a partition stays without a leader, that is its topic's problem.
+    if (topics) return std::move(*topics);
+    return done.error();
+}
+
+Result<std::vector<TopicPair>> Migration::survey_at_once(bool asks_target) const {
     std::vector<SourceTopic> topics = MORTAR_TRY(source.list_topics());
     if (asks_target) MORTAR_TRY(add_orphans(target, topics));
     std::vector<std::string> names;

@@ -70,6 +70,8 @@ struct Migration {
     Target& target;
 
     // The selected topics of the source, and the mirrors whose source is gone.
+    Result<std::vector<TopicPair>> survey_at_once(bool asks_target = true) const;
+    // The same, but it gives the source time to elect leaders.
     Result<std::vector<TopicPair>> survey(bool asks_target = true) const;
     // Creates or updates the mirror.
     Result<void> declare(TopicPair& topic) const;

@@ -108,7 +108,12 @@ Result<bool> copy_final_offsets(const Migration& migration, const std::vector<To
         SteadyClock::now() + std::chrono::milliseconds(migration.options.member_wait.to_ms());
     CommitWatch watch;
     for (std::string noted;; std::this_thread::sleep_for(PROMOTION_POLL_INTERVAL)) {
-        const std::vector<SourceGroup> groups = MORTAR_TRY(migration.groups_of(topics));
+        std::vector<SourceGroup> groups;
+        const auto read_groups = [&]() -> Result<void> {
+            groups = MORTAR_TRY(migration.groups_of(topics));
+            return {};
+        };
+        MORTAR_TRY(migration.source.retry(read_groups));
         watch.observe(groups);
         const bool may_advance =
             !watch.is_silent() &&

@@ -32,6 +32,7 @@ Result<void> RecordPump::follow(const TopicPair& topic) {
         MORTAR_TRY(close_builder());
         MORTAR_TRY(reader_->start(topic, i, positions[i]));
     }
+    reader_->update_leaders(topic);
     return {};
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 #include <deque>
+#include <thread>
 #include <utility>
 
 #include "core/meta/catalog.h"
@@ -14,6 +15,7 @@ namespace {
 
 constexpr std::array<std::string_view, 4> INTERNAL_TOPICS = {
     "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"};
+constexpr std::chrono::milliseconds SOURCE_RETRY_PAUSE(500);
 constexpr std::size_t TOPICS_PER_DESCRIPTION = 200;
 constexpr std::size_t GROUP_REQUESTS_IN_FLIGHT_MAX = 64;
 // The most that librdkafka allows. It aborts the process if it finds a coordinator after the request's timeout.
@@ -46,9 +48,13 @@ SourceTopic topic_from(const rd_kafka_metadata_topic_t& listed) {
         const auto index = static_cast<std::size_t>(partition.id);
         if (index < topic.partitions.size()) topic.partitions[index].leader = partition.leader;
     }
-    if (std::ranges::count(topic.partitions, -1, &SourcePartition::leader) > 0)
-        topic.problem = "a partition has no leader at the source";
+    if (topic.lacks_leader()) topic.problem = "a partition has no leader at the source";
     return topic;
+}
+
+std::string broker_address(const rd_kafka_metadata_broker_t& broker) {
+    const std::string host = broker.host;
+    return fmt::format("{}:{}", host.find(':') == host.npos ? host : "[" + host + "]", broker.port);
 }
 
 void take_settings(SourceTopic& topic, const rd_kafka_ConfigResource_t* resource) {
@@ -137,13 +143,16 @@ Result<void> await_group_offsets(KafkaHandle& handle, const AdminQueue& queue, i
 
 }  // namespace
 
+bool SourceTopic::lacks_leader() const {
+    return std::ranges::count(partitions, -1, &SourcePartition::leader) > 0;
+}
+
 Result<Source> Source::connect(const Properties& connection, Duration timeout) {
     Source source;
     source.connection_ = connection;
     const int timeout_ms = static_cast<int>(timeout.to_ms());
-    source.committed_ = MORTAR_TRY(KafkaHandle::open(connection, {}));
-    source.uncommitted_ =
-        MORTAR_TRY(KafkaHandle::open(connection, {{"isolation.level", "read_uncommitted"}}));
+    source.given_servers_ = connection.at("bootstrap.servers");
+    MORTAR_TRY(source.open_clients());
     // In steps, because librdkafka repeats a refused login until the call's timeout.
     for (int waited_ms = 0, step_ms = 250;; step_ms *= 2) {
         source.timeout_ms_ = std::min(step_ms, timeout_ms - waited_ms);
@@ -156,9 +165,39 @@ Result<Source> Source::connect(const Properties& connection, Duration timeout) {
     return source;
 }
 
+Result<void> Source::open_clients() {
+    coordinators_.reset();
+    committed_ = MORTAR_TRY(KafkaHandle::open(connection_, {}));
+    uncommitted_ =
+        MORTAR_TRY(KafkaHandle::open(connection_, {{"isolation.level", "read_uncommitted"}}));
+    return {};
+}
+
+Result<void> Source::reconnect() {
+    MORTAR_TRY(open_clients());
+    MORTAR_TRY(list_topics());
+    return {};
+}
+
+Result<void> Source::retry(const std::function<Result<void>()>& attempt) {
+    const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(timeout_ms_);
+    Result<void> done = attempt();
+    while (done.is(ErrorCode::TIMED_OUT)) {
+        std::this_thread::sleep_for(SOURCE_RETRY_PAUSE);
+        done = reconnect();
+        if (done.ok()) done = attempt();
+        if (std::chrono::steady_clock::now() >= deadline) break;
+    }
+    return done;
+}
+
 Result<std::vector<SourceTopic>> Source::list_topics() {
     const auto metadata = MORTAR_TRY(committed_->fetch_metadata(nullptr, timeout_ms_));
     MORTAR_TRY(uncommitted_->fetch_metadata(nullptr, timeout_ms_));
+    std::string servers = given_servers_;
+    for (const auto& broker : c_array(metadata->brokers, metadata->broker_cnt))
+        servers += "," + broker_address(broker);
+    connection_["bootstrap.servers"] = servers;
     std::vector<SourceTopic> topics;
     for (const auto& listed : c_array(metadata->topics, metadata->topic_cnt)) {
         if (std::ranges::count(INTERNAL_TOPICS, std::string_view(listed.topic)) == 0)
@@ -221,7 +260,11 @@ Result<std::vector<std::uint64_t>> Source::offsets_at(const SourceTopic& topic,
                                                       std::uint64_t unix_ms) {
     const PartitionNumbers times =
         each_partition(std::span(&topic, 1), static_cast<std::int64_t>(unix_ms));
-    const PartitionNumbers found = MORTAR_TRY(uncommitted_->offsets_at(times, timeout_ms_));
+    PartitionNumbers found;
+    MORTAR_TRY(retry([&]() -> Result<void> {
+        found = MORTAR_TRY(uncommitted_->offsets_at(times, timeout_ms_));
+        return {};
+    }));
     std::vector<std::uint64_t> offsets;
     for (const auto& [key, offset] : found) {
         const std::uint64_t end = topic.partitions[key.second].end;
@@ -231,16 +274,20 @@ Result<std::vector<std::uint64_t>> Source::offsets_at(const SourceTopic& topic,
 }
 
 Result<std::vector<SourceGroup>> Source::list_groups() {
+    Result<std::vector<SourceGroup>> groups = read_groups();
+    // This also ends the pending requests.
+    if (!groups.ok()) MORTAR_TRY(reconnect());
+    return groups;
+}
+
+Result<std::vector<SourceGroup>> Source::read_groups() {
     std::map<std::string, SourceGroup> described = MORTAR_TRY(describe_groups());
     std::vector<SourceGroup> groups;
     groups.reserve(described.size());
     for (auto& [name, group] : described)
         groups.push_back(std::move(group));
-    const Result<void> filled = fill_group_offsets(groups);
-    if (filled.ok()) return groups;
-    // This ends its pending requests. librdkafka would also keep asking a coordinator that has moved.
-    coordinators_.reset();
-    return filled.error();
+    MORTAR_TRY(fill_group_offsets(groups));
+    return groups;
 }
 
 // The older call names groups of every type, but calls all except classic ones dead. The newer one knows only consumer groups.

@@ -27,6 +27,8 @@ struct SourceTopic {
     std::vector<SourcePartition> partitions = {};
     std::vector<SourceSetting> settings = {};
     std::string problem = {};  // why it cannot be copied now; its other fields may then be unset
+
+    bool lacks_leader() const;
 };
 
 struct SourceGroup {
@@ -47,6 +49,10 @@ class Source {
   public:
     static Result<Source> connect(const Properties& connection, Duration timeout);
 
+    // Repeats an attempt that gets TIMED_OUT, as one does while leaders or coordinators move: for the timeout, and at least once.
+    Result<void> retry(const std::function<Result<void>()>& attempt);
+
+    // Its bootstrap servers include the brokers that were last listed, because the given ones may be down later.
     const Properties& connection() const { return connection_; }
     const std::string& cluster_id() const { return cluster_id_; }
     // With their partitions' leaders, and without Kafka's internal topics.
@@ -61,18 +67,23 @@ class Source {
     std::size_t count_acls();
 
   private:
+    Result<void> open_clients();
+    // librdkafka remembers leaders and coordinators that have moved, and waits for the groups of a broker that has left.
+    Result<void> reconnect();
     using AdminCall = std::function<void(rd_kafka_AdminOptions_t*, rd_kafka_queue_t*)>;
     Result<Owned<rd_kafka_event_t>> ask(std::string_view doing, const AdminCall& call);
+    Result<std::vector<SourceGroup>> read_groups();
     // By name, and without their offsets.
     Result<std::map<std::string, SourceGroup>> describe_groups();
     Result<void> fill_group_offsets(std::span<SourceGroup> groups);
 
     Properties connection_;
+    std::string given_servers_;
     std::string cluster_id_;
     int timeout_ms_ = 0;
     std::unique_ptr<KafkaHandle> committed_;
     std::unique_ptr<KafkaHandle> uncommitted_;
-    std::unique_ptr<KafkaHandle> coordinators_;  // null until needed, and after a failure
+    std::unique_ptr<KafkaHandle> coordinators_;  // null until needed
 };
 
 }  // namespace mortar::migrate

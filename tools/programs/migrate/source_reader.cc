@@ -90,6 +90,11 @@ void SourceReader::stop_all() {
         lane->stop_all();
 }
 
+void SourceReader::update_leaders(const SourceTopic& topic) {
+    for (const auto& lane : lanes_)
+        lane->update_leaders(topic);
+}
+
 // It stays with a lane for many events, so that a partition's records come in long runs.
 const SourceEvent* SourceReader::poll(Duration wait) {
     while (true) {
@@ -166,6 +171,13 @@ void FetchLane::stop_all() {
     while (poll({}) != nullptr) {
     }
     drained_bytes_ = 0;
+}
+
+void FetchLane::update_leaders(const SourceTopic& topic) {
+    for (std::size_t i = 0; i < topic.partitions.size(); ++i) {
+        const auto started = leaders_.find({topic.name, static_cast<std::uint16_t>(i)});
+        if (started != leaders_.end()) started->second = topic.partitions[i].leader;
+    }
 }
 
 const SourceEvent* FetchLane::poll(Duration wait) {

@@ -37,6 +37,7 @@ class FetchLane {
     // No event of it follows.
     void stop(const TopicPartition& partition);
     void stop_all();
+    void update_leaders(const SourceTopic& topic);
 
     // Null if nothing comes in time.
     const SourceEvent* poll(Duration wait);
@@ -64,10 +65,11 @@ class SourceReader {
     enum class Use : std::uint8_t { FOLLOW, SCAN, SAMPLE };
     static Result<std::unique_ptr<SourceReader>> open(const Source& source, Use use);
 
-    // These four are as in FetchLane.
+    // These five are as in FetchLane.
     Result<void> start(const SourceTopic& topic, std::uint16_t partition, std::uint64_t offset);
     void stop(const TopicPartition& partition);
     void stop_all();
+    void update_leaders(const SourceTopic& topic);
     const SourceEvent* poll(Duration wait);
     // TIMED_OUT if the source is silent for long.
     Result<const SourceEvent*> next();

@@ -31,6 +31,7 @@ class Server:
     sasl_port: int
     used: set = field(default_factory=set)  # the APIs and versions that it was sent
     data: pathlib.Path | None = None
+    process: subprocess.Popen | None = None
 
 
 def kafka_settings(data, port, sasl_port, controller_port):
@@ -54,13 +55,16 @@ def kafka_settings(data, port, sasl_port, controller_port):
 
 
 @contextlib.contextmanager
-def kafka(defaults=False, more=None):
+def kafka(defaults=False, more=None, node_id=1, controller_port=None):
+    """Node 1 is the controller. Other nodes are brokers that join it."""
     install.java_version()
     java = ("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", f"{install.kafka_libraries()}/*")
-    port, sasl_port, controller_port = free_ports(3)
+    port, sasl_port, spare_port = free_ports(3)
     with tempfile.TemporaryDirectory() as directory:
         config, log = pathlib.Path(directory, "server.properties"), pathlib.Path(directory, "log")
-        settings = kafka_settings(pathlib.Path(directory, "data"), port, sasl_port, controller_port) | ({} if defaults else KAFKA_TUNING)
+        settings = kafka_settings(pathlib.Path(directory, "data"), port, sasl_port, controller_port or spare_port) | ({} if defaults else KAFKA_TUNING)
+        if node_id != 1:
+            settings |= {"node.id": node_id, "process.roles": "broker", "listeners": settings["listeners"].rpartition(",")[0]}
         config.write_text("".join(f"{key}={value}\n" for key, value in (settings | (more or {})).items()))
         cluster_id = base64.urlsafe_b64encode(b"mortarmq-differs").decode().rstrip("=")
         call(*java, "kafka.tools.StorageTool", "format", "--cluster-id", cluster_id, "--config", config, cwd=directory)
@@ -71,7 +75,7 @@ def kafka(defaults=False, more=None):
             while "Kafka Server started" not in log.read_text():
                 assert process.poll() is None and time.monotonic() < deadline, log.read_text()
                 time.sleep(0.1)
-            yield Server(port, sasl_port, data=settings["log.dirs"])
+            yield Server(port, sasl_port, data=settings["log.dirs"], process=process)
         finally:
             process.kill()
             process.wait()

@@ -1,6 +1,7 @@
 // `verify` compares all that the source had committed when it began.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <thread>
 
 #include "tools/programs/cli/text.h"
@@ -12,6 +13,9 @@ Result<int> run_verify(const Migration& migration) {
     constexpr std::chrono::seconds RUNNING_COPY_PATIENCE(5);
     constexpr std::chrono::seconds NOTE_INTERVAL(10);
     std::vector<TopicPair> topics = MORTAR_TRY(migration.survey());
+    // A running copy gets the most time if the topics that it has yet to complete come last.
+    std::stable_partition(topics.begin(), topics.end(),
+                          [](const TopicPair& topic) { return topic.find_missing().empty(); });
     const SteadyClock::time_point began = SteadyClock::now();
     SteadyClock::time_point noted_at = began;
     Comparer comparer(migration);

@@ -32,9 +32,9 @@ bool may_import(const Caller& caller, std::string_view topic) {
     return caller.permissions() == nullptr || caller.permissions()->may_administer(topic);
 }
 
-Result<ByteVector> audited(const Caller& caller, std::string_view action, std::string_view topic,
+Result<ByteVector> audited(const Caller& caller, std::string_view action, std::string_view name,
                            const Result<void>& done) {
-    caller.audit(action, topic, done.ok() ? nullptr : &done.error());
+    caller.audit(action, name, done.ok() ? nullptr : &done.error());
     MORTAR_TRY(done);
     return ByteVector();
 }
@@ -84,7 +84,8 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::DeclareMirror& request) {
     MORTAR_TRY(check_topic_name(request.topic, false));
     MORTAR_TRY(caller.require(may_import(caller, request.topic), "import into", request.topic));
-    MORTAR_TRY(mirrors_.declare(fiber, request));
+    const char* action = request.topic_id == TopicId(0) ? "create mirror" : "alter mirror";
+    MORTAR_TRY(audited(caller, action, request.topic, mirrors_.declare(fiber, request)));
     return handle(fiber, caller, wire::DescribeMirror{request.topic});
 }
 
@@ -181,8 +182,8 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
             MORTAR_TRY(check_offset(each));
         return {};
     };
-    MORTAR_TRY(parts_.groups.import_offsets(fiber, group));
-    return ByteVector();
+    return audited(caller, "import Kafka offsets", request.group,
+                   parts_.groups.import_offsets(fiber, group));
 }
 
 Result<void> ImportHandler::check_offset(const wire::MirrorOffset& offset) {

@@ -76,6 +76,8 @@ class Operation(MigrationCase):
         append(FAR + 6, 1, refusal="not a mirror")
         self.kcat("-P", "-t", "t", given="own\n")
         self.assertEqual(self.read_topic("t", "-f", "%o %s\n"), f"{FAR} v\n{FAR + 3} v\n{FAR + 6} own\n")
+        for action in ("create mirror", "import Kafka offsets", "stop mirror", "promote mirror"):
+            self.wait_until(lambda action=action: re.search(f"audit.*{action}", self.cluster.logs()), action)
 
 
 class Program(MigrationCase):

@@ -10,6 +10,7 @@ import contextlib
 import os
 import random
 import re
+import shutil
 import sys
 import threading
 import time
@@ -61,11 +62,19 @@ class LoadCase(KafkaSourceCase):
         if producer is self.transactional:
             (producer.abort_transaction if random.random() < 0.1 else producer.commit_transaction)(PATIENCE_S)
 
+    def end_sum(self, admin):
+        """Of the end offsets of all partitions; 0 while one is missing."""
+        latest = {kafka.TopicPartition(topic, index): kafka.admin.OffsetSpec.latest() for topic in self.topics for index in range(PARTITION_COUNT)}
+        with contextlib.suppress(kafka.KafkaException):
+            if admin.list_topics(timeout=PATIENCE_S).topics.keys() >= set(self.topics):
+                return sum(each.offset for each in self.await_all(admin.list_offsets(latest)))
+        return 0
+
     def run_to_end(self, *arguments):
         program = self.background(f"{arguments[0]}{len(self.programs)}", *self.migration(*arguments))
         program.is_expected_to_run = False
         self.assertEqual(program.process.wait(self.patience_s), 0, program.lines())
-        return program.lines()[-1]
+        return program.lines()
 
 
 class Kills(LoadCase):
@@ -88,11 +97,13 @@ class Kills(LoadCase):
             writer.result()
 
     def wait_for_share(self, share):
-        def has_it():
+        """Of the node that has most, because a restarted one may catch up only after the copy."""
+        def stored_share():
             time.sleep(SIZE.mib / 5000)
-            return bytes_in(self.cluster.nodes[0].data / "topics") >= share * SIZE.mib * MIB
+            return max(bytes_in(node.data / "topics") for node in self.cluster.nodes) / (SIZE.mib * MIB)
 
-        self.wait_until(has_it, f"{share} of the data")
+        reached = self.wait_until(lambda: (stored := stored_share()) >= share and stored, f"{share} of the data")
+        print(f"a kill at {reached:.0%} of the data", flush=True)
 
     def test_records_that_expand_a_thousandfold_take_little_memory(self):
         for topic, value, count in (("tiny", "x", 1_000_000), ("same", "x" * 10_000, 30_000)):
@@ -106,7 +117,7 @@ class Kills(LoadCase):
 
     def test_the_copy_is_exact(self):
         self.fill(KINDS)
-        print("\n" + self.migrate("check").splitlines()[-2])
+        print("\n" + self.run_to_end("check")[-2])
         peaks = []
         with self.live_source() as may_trim:
             copier = self.start_copy()
@@ -122,7 +133,9 @@ class Kills(LoadCase):
                 leader.start()
             self.wait_until(lambda: "lag 0;" in copier.errors.read_text(), "the end of the backlog")
             may_trim.set()
-            print(self.run_to_end("verify"))
+            print(self.run_to_end("verify")[-1])
+        here = self.admin()
+        self.wait_until(lambda: self.end_sum(here) >= self.end_sum(self.source_admin), "the last records")
         peaks.append(peak_mib(copier))
         self.run_to_end("promote", "--yes")
         self.assertEqual(copier.finish(), 0)
@@ -138,37 +151,40 @@ class Kills(LoadCase):
 
 class Speed(LoadCase):
     def time_copy(self, name, program):
-        """From the first record, so that neither program's start counts."""
-        def copied_count():
+        """From the first third on, so that neither a program's start nor Java's warm-up counts."""
+        def copied_at_least(goal):
             time.sleep(0.1)
-            with contextlib.suppress(kafka.KafkaException):
-                if admin.list_topics(timeout=PATIENCE_S).topics.keys() >= set(self.topics):
-                    return sum(each.offset for each in self.await_all(admin.list_offsets(latest)))
-            return 0
+            return (count := self.end_sum(admin)) >= goal and count
 
         admin, total = self.admin(), SIZE.topics * self.step_count * MIB // VALUE_BYTES
-        latest = {kafka.TopicPartition(topic, index): kafka.admin.OffsetSpec.latest() for topic in self.topics for index in range(PARTITION_COUNT)}
-        first_count, began = self.wait_until(copied_count, "the first record"), time.monotonic()
-        self.wait_until(lambda: copied_count() >= total, "the last record")
+        first_count, began = self.wait_until(lambda: copied_at_least(total // 3), "the first third"), time.monotonic()
+        self.assertLess(first_count, total * 2 // 3, "the copy is too short to time: raise --mib")
+        self.wait_until(lambda: copied_at_least(total), "the last record")
         rate = (total - first_count) * VALUE_BYTES / MIB / (time.monotonic() - began)
         print(f"\n{name}: {rate:.1f} MiB/s, in {peak_mib(program)} MiB of memory")
         program.kill()
         self.cluster.kill()
+        for node in self.cluster.nodes:
+            shutil.rmtree(node.data)
+        os.sync()
         return rate
 
     def test_beside_mirror_maker(self):
+        class_path = self.installed(install_clients.example_class_path, "connect")
         self.fill(["plain"])
         os.sync()
         own = self.time_copy("mortarmq-migrate", self.start_copy())
         self.start(self.node_count, name="second")
-        # Tuned for speed: large batches, no transactions, few offset records, and Java's optimizing compiler.
+        # Tuned for speed: large batches and socket buffers, pipelining, no transactions, few offset records, and Java's optimizing compiler.
         settings = self.root / "mirror.properties"
         settings.write_text((install_clients.EXAMPLES / "connect/mirror.properties").read_text() +
                             "mortarmq.exactly.once.source.support=disabled\noffset.lag.max=10000\ntasks.max=2\n"
-                            "mortarmq.producer.batch.size=262144\nmortarmq.producer.linger.ms=20\n")
+                            "mortarmq.producer.batch.size=262144\nmortarmq.producer.linger.ms=20\n"
+                            "mortarmq.producer.enable.idempotence=true\nmortarmq.producer.max.in.flight.requests.per.connection=5\n"
+                            "mortarmq.producer.send.buffer.bytes=-1\nkafka.consumer.receive.buffer.bytes=-1\n")
         other = self.time_copy("MirrorMaker 2", self.background(
-            "mirror", "env", "-C", self.root, f"SOURCE={self.address}", f"BOOTSTRAP={self.cluster.bootstrap}", "java", "-Xmx1g", "-cp",
-            self.installed(install_clients.example_class_path, "connect"), "org.apache.kafka.connect.mirror.MirrorMaker", settings,
+            "mirror", "env", "-C", self.root, f"SOURCE={self.address}", f"BOOTSTRAP={self.cluster.bootstrap}", "java", "-Xmx1g",
+            "-XX:+UseParallelGC", "-cp", class_path, "org.apache.kafka.connect.mirror.MirrorMaker", settings,
             "--clusters", "mortarmq"))
         print(f"ratio: {own / other:.2f}")
         self.assertGreaterEqual(own, other)

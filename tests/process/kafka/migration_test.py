@@ -75,7 +75,11 @@ class KafkaSourceCase(MigrationCase, ExampleCase):
             return consumer.get_watermark_offsets(kafka.TopicPartition(topic, 0), PATIENCE_S)[0], message.offset(), records
 
     def stored_at_source(self, topics):
-        return sum(path.stat().st_size for path in self.server.data.glob(f"{topics}-*[0-9]/*.log"))
+        total = 0
+        for path in self.server.data.glob(f"{topics}-*[0-9]/*.log"):
+            with contextlib.suppress(FileNotFoundError):  # compaction has replaced it
+                total += path.stat().st_size
+        return total
 
     def promote(self, copier):
         copier.is_expected_to_run = False

@@ -13,23 +13,29 @@ constexpr Duration COMPACTION_SLICE = milliseconds(1);
 constexpr Duration COMPACTION_PAUSE_MAX = milliseconds(100);
 constexpr Duration PRODUCER_WINDOW = milliseconds(100);
 constexpr std::uint64_t BUSY_BYTES_PER_MS = 1024;
-constexpr std::int64_t PAUSE_FACTOR_MAX = 3;
-// Each such time behind the producers lowers the factor by one.
-constexpr Duration COMPACTION_PATIENCE = seconds(30);
-// A byte is read for the key map and for the copy.
-constexpr std::uint64_t READS_PER_PRODUCED_BYTE = 2;
+constexpr std::int64_t PAUSE_PER_WORK = 3;
+constexpr std::uint64_t BACKLOG_READS_PER_ARRIVED_BYTE = 3;
 
 }  // namespace
 
 void CompactionPace::on_caught_up() {
-    caught_up_ = take_sample();
+    arrived_bytes_.reset();
+    owed_bytes_ = repaid_bytes_ = 0;
+}
+
+void CompactionPace::on_backlog_read(std::uint64_t bytes) {
+    repaid_bytes_ += bytes / BACKLOG_READS_PER_ARRIVED_BYTE;
 }
 
 Result<void> CompactionPace::give_way(Fiber& fiber) {
     Env& env = parts_.env;
     charge(env.clock.now() - resumed_at_);
-    const Duration pause =
-        unpaid_ < COMPACTION_SLICE ? Duration{} : std::exchange(unpaid_, {}) * pause_factor();
+    Duration pause;
+    if (unpaid_ >= COMPACTION_SLICE) {
+        sample_producers();
+        if (are_producers_busy_ && repaid_bytes_ >= owed_bytes_) pause = unpaid_ * PAUSE_PER_WORK;
+        unpaid_ = {};
+    }
     if (pause > Duration{}) {
         MORTAR_TRY(env.scheduler.sleep_until(
             fiber, deadline_after(env.clock, std::min(pause, COMPACTION_PAUSE_MAX))));
@@ -41,25 +47,18 @@ Result<void> CompactionPace::give_way(Fiber& fiber) {
     return {};
 }
 
-CompactionPace::Sample CompactionPace::take_sample() const {
-    return {parts_.env.clock.now(),
-            parts_.produce_pace.appended_bytes() - parts_.stats.written_bytes,
-            parts_.stats.read_bytes};
-}
-
-std::int64_t CompactionPace::pause_factor() {
-    const Sample now = take_sample();
-    if (const Duration elapsed = now.time - window_.time; elapsed >= PRODUCER_WINDOW) {
-        are_producers_busy_ = now.produced_bytes - window_.produced_bytes >=
-                              BUSY_BYTES_PER_MS * static_cast<std::uint64_t>(elapsed.to_ms());
-        window_ = now;
-    }
-    if (!are_producers_busy_) return 0;
-    const std::uint64_t produced_bytes = now.produced_bytes - caught_up_.produced_bytes;
-    if (now.read_bytes - caught_up_.read_bytes >= produced_bytes * READS_PER_PRODUCED_BYTE)
-        return PAUSE_FACTOR_MAX;
-    return PAUSE_FACTOR_MAX -
-           std::min(PAUSE_FACTOR_MAX, (now.time - caught_up_.time).ns / COMPACTION_PATIENCE.ns);
+void CompactionPace::sample_producers() {
+    const MonoTime now = parts_.env.clock.now();
+    if (now - sampled_at_ < PRODUCER_WINDOW) return;
+    const Duration elapsed = now - std::exchange(sampled_at_, now);
+    const std::uint64_t total = parts_.produce_pace.appended_bytes() - parts_.stats.written_bytes;
+    const std::uint64_t produced = total - std::exchange(produced_bytes_, total);
+    are_producers_busy_ =
+        produced >= BUSY_BYTES_PER_MS * static_cast<std::uint64_t>(elapsed.to_ms());
+    const std::uint64_t arrived = count_arrived_();
+    const std::uint64_t before = std::exchange(arrived_bytes_, arrived).value_or(arrived);
+    // The sum jumps when a topic's compaction is turned on or off.
+    if (arrived > before) owed_bytes_ += std::min(arrived - before, produced);
 }
 
 }  // namespace mortar

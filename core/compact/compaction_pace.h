@@ -1,4 +1,7 @@
-// CompactionPace gives compaction a quarter of the event loop while producers are busy, and more when it falls behind them.
+// CompactionPace gives compaction a quarter of the event loop while producers are busy, and never pauses it while it is in debt.
+// Shape:    bytes that arrive in compacted topics are debt, and reading repays it. A round reads its backlog D twice, each time for
+//           a third of its size, and the compacted bytes L once, for their whole size. So it leaves a backlog of 2/3 D + L, which
+//           converges to 3 L, where copying adds a third to the producers' writes.
 // Errors:   CANCELLED.
 // Suspends: give_way.
 #pragma once
@@ -9,10 +12,15 @@ namespace mortar {
 
 class CompactionPace {
   public:
-    explicit CompactionPace(const CompactionParts& parts) : parts_(parts) {}
+    // count_arrived: the sum of Arrivals::message_bytes over the compacted partitions.
+    CompactionPace(const CompactionParts& parts, std::function<std::uint64_t()> count_arrived)
+        : parts_(parts), count_arrived_(std::move(count_arrived)) {}
 
     // All that was due has been compacted.
     void on_caught_up();
+    // Both count as Arrivals::message_bytes does.
+    void on_backlog_read(std::uint64_t bytes);
+    void on_compacted_read(std::uint64_t bytes) { repaid_bytes_ += bytes; }
     // After a wait, whose time was not work.
     void resume() { resumed_at_ = parts_.env.clock.now(); }
     // Reading, replicating and storing cost time in other fibers.
@@ -21,17 +29,15 @@ class CompactionPace {
     Result<void> give_way(Fiber& fiber);
 
   private:
-    struct Sample {
-        MonoTime time;
-        std::uint64_t produced_bytes = 0;
-        std::uint64_t read_bytes = 0;
-    };
-    Sample take_sample() const;
-    std::int64_t pause_factor();
+    void sample_producers();
 
     const CompactionParts& parts_;
-    Sample caught_up_;
-    Sample window_;
+    std::function<std::uint64_t()> count_arrived_;
+    MonoTime sampled_at_;
+    std::uint64_t produced_bytes_ = 0;            // until then, in all topics
+    std::optional<std::uint64_t> arrived_bytes_;  // until then; unknown at the start of a round
+    std::uint64_t owed_bytes_ = 0;
+    std::uint64_t repaid_bytes_ = 0;
     bool are_producers_busy_ = false;
     MonoTime resumed_at_;
     Duration unpaid_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/batch/native_batch.h"
 #include "core/read/stored_reader.h"
 
 namespace mortar {
@@ -27,6 +28,15 @@ std::uint64_t total_record_bytes(std::span<const Record> records) {
     std::uint64_t bytes = 0;
     for (const Record& record : records)
         bytes += record_bytes(record);
+    return bytes;
+}
+
+std::uint64_t total_message_bytes(std::span<const Record> records) {
+    std::uint64_t bytes = 0;
+    for (const Record& record : records) {
+        bytes += record.kind == RecordKind::NATIVE_BATCH ? key_and_value_bytes(record.value)
+                                                         : record.key.size() + record.value.size();
+    }
     return bytes;
 }
 
@@ -182,6 +192,11 @@ Result<RecordBatch> CompactionPass::read(Fiber& fiber, Sequence from, Sequence t
         const std::uint64_t bytes = total_record_bytes(batch->records);
         parts_.stats.read_bytes += bytes;
         pace_.charge(READ_KIB_COST * static_cast<std::int64_t>(bytes >> 10));
+        if (batch->pass == NOT_COMPACTED) {
+            pace_.on_backlog_read(total_message_bytes(batch->records));
+        } else if (!plan_.is_extra) {
+            pace_.on_compacted_read(total_message_bytes(batch->records));
+        }
         return RecordBatch(std::move(batch).value());
     }
 }

@@ -20,6 +20,8 @@ struct PassPlan {
     PartitionCompaction state;  // the latest; a pass that it has begun is continued
     Sequence limit;             // of the pass's end
     Sequence expired_through;
+    // Of a pass beyond one for each partition and backlog. Copying the compacted messages once more is no progress.
+    bool is_extra = false;
 };
 
 class CompactionPass {

@@ -35,7 +35,7 @@ Compactor::Compactor(CompactionParts parts, Group& fibers)
       fibers_(fibers),
       clocks_(parts_.env.clock),
       steps_(parts_, clocks_, std::bind_front(&Compactor::on_outcome, this)),
-      pace_(parts_) {}
+      pace_(parts_, [this] { return arrived_bytes(); }) {}
 
 void Compactor::start() {
     is_active_ = true;
@@ -74,7 +74,8 @@ void Compactor::run(Fiber& fiber) {
             env.rng.stream("compact.secret." + std::to_string(i)).next());
     started_at_ = env.clock.now();
     while (!topics_.empty()) {
-        if (!std::exchange(is_behind_, false)) pace_.on_caught_up();
+        was_behind_ = std::exchange(is_behind_, false);
+        if (!was_behind_) pace_.on_caught_up();
         const Result<std::size_t> visited = run_round(fiber);
         if (!visited.ok()) break;
         if (is_behind_) continue;
@@ -139,6 +140,7 @@ Result<void> Compactor::visit(Fiber& fiber, PartitionKey key) {
     std::optional<PassPlan> plan = plan_pass(topic, partition);
     if (!plan) return {};
     plan->state = std::move(state);
+    plan->is_extra = was_behind_;
     return run_pass(fiber, *plan);
 }
 
@@ -237,6 +239,18 @@ void Compactor::forget(TopicId topic_id) {
     clocks_.forget(topic_id);
     erase_partitions(histories_, topic_id);
     erase_partitions(failures_, topic_id);
+}
+
+std::uint64_t Compactor::arrived_bytes() const {
+    std::uint64_t bytes = 0;
+    for (const auto& [topic_id, settings] : topics_) {
+        const Topic* topic = parts_.metadata.catalog().find_topic(topic_id);
+        for (std::uint16_t i = 0; topic != nullptr && i < topic->partition_count; ++i) {
+            if (const Partition* partition = parts_.partitions.find({topic_id, PartitionIndex(i)}))
+                bytes += partition->arrivals().message_bytes();
+        }
+    }
+    return bytes;
 }
 
 PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {

@@ -44,6 +44,7 @@ class Compactor final : public CompactionStatus {
     Result<void> run_pass(Fiber& fiber, const PassPlan& plan);
     void on_outcome(PartitionKey key, const Result<void>& outcome);
     void forget(TopicId topic_id);
+    std::uint64_t arrived_bytes() const;
 
     CompactionParts parts_;
     Group& fibers_;
@@ -58,7 +59,8 @@ class Compactor final : public CompactionStatus {
     std::map<PartitionKey, History> histories_;
     std::map<PartitionKey, Failure> failures_;
     std::optional<PartitionKey> running_;
-    bool is_behind_ = false;  // a pass of this round stopped short of its limit
+    bool is_behind_ = false;   // a pass of this round stopped short of its limit
+    bool was_behind_ = false;  // in the round before
     MonoTime started_at_;
     MonoTime next_tick_at_;
 };

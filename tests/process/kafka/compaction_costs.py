@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Writes each of many keys five times to one partition with kcat, and measures what compaction costs.
 
-usage: compaction_costs.py BIN [--keys N] [--nodes 1|3] [--value-bytes N]
+usage: compaction_costs.py BIN [--keys N] [--nodes 1|3] [--value-bytes N] [--sustained KEYS [--producers N] [--seconds N]]
+With --sustained, producers overwrite that many keys without a pause, and the backlog must stay bounded. Try 1000 and 100000.
 Exit 1 if a ratio misses its target.
 """
 
@@ -12,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from kafka_case import KafkaCluster
@@ -24,6 +25,9 @@ MEMORY_BYTES_MAX = 2 << 30
 PATIENCE_S = 1200
 # Longer than the time after which an idle topic gets its last pass.
 SETTLED_S = 40
+# A pass starts with three times the live data and the writes since the last one ended, up to 1.5 s ago. Nearly as much arrives during it.
+BACKLOG_PER_LIVE_BYTE = 6
+BACKLOG_S = 8
 
 
 @contextmanager
@@ -34,24 +38,27 @@ def started(options):
 
 
 @contextmanager
-def one_round(key_count, value_bytes):
+def one_round(key_count, value_bytes, line_count_min=0):
     with tempfile.NamedTemporaryFile("w") as file:
-        file.writelines(f"{key:0{KEY_BYTES}}:{'v' * value_bytes}\n" for key in range(key_count))
+        file.writelines(f"{line % key_count:0{KEY_BYTES}}:{'v' * value_bytes}\n" for line in range(max(key_count, line_count_min)))
         file.flush()
         yield file.name
+
+
+def producer_command(cluster):
+    return ["kcat", "-b", cluster.bootstrap, "-P", "-t", "t", "-K", ":", "-X", "enable.idempotence=true"]
 
 
 def write(cluster, path):
     """Returns the seconds that all rounds take."""
     began = time.monotonic()
     with subprocess.Popen(["cat", *[path] * ROUNDS], stdout=subprocess.PIPE) as rounds:
-        subprocess.run(["kcat", "-b", cluster.bootstrap, "-P", "-t", "t", "-K", ":", "-X", "enable.idempotence=true"],
-                       stdin=rounds.stdout, check=True)
+        subprocess.run(producer_command(cluster), stdin=rounds.stdout, check=True)
     return time.monotonic() - began
 
 
-def metric(node, name):
-    return int(re.search(rf"^mortarmq_compaction_{name}\S* (\d+)", node.request("/metrics")[2], re.MULTILINE)[1])
+def metric(node, name, family="compaction"):
+    return sum(map(int, re.findall(rf"^mortarmq_{family}_{name}\S* (\d+)", node.request("/metrics")[2], re.MULTILINE)))
 
 
 def cpu_seconds(node):
@@ -99,21 +106,57 @@ def compact_meanwhile(options, path):
         return writing_s, max(bytes_in(node.data) for node in cluster.nodes), max(map(peak_memory, cluster.nodes))
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--keys", type=int, default=10_000_000)
-    parser.add_argument("--nodes", type=int, choices=(1, 3), default=3)
-    parser.add_argument("--value-bytes", type=int, default=100)
-    options = parser.parse_args()
+def saturate(options, path, seconds, compacts):
+    """Returns the bytes written in a second, and the backlog after each second."""
+    with started(options) as cluster, ExitStack() as stack:
+        if compacts:
+            cluster.cli("topics", "alter", "t", "--compact", "--set", "segment.ms=100")
+        leader, backlogs = cluster.leader(), []
+        for _ in range(options.producers):
+            lines = stack.enter_context(subprocess.Popen(["sh", "-c", 'while cat "$0"; do :; done', path], stdout=subprocess.PIPE))
+            stack.callback(stack.enter_context(subprocess.Popen(producer_command(cluster), stdin=lines.stdout)).kill)
+        before = next(written for _ in polls(0.1) if (written := metric(leader, "bytes_total", "topic")) > 16 << 20)
+        began = time.monotonic()
+        for _ in range(seconds):
+            time.sleep(1)
+            backlogs.append(metric(leader, "backlog_bytes"))
+        assert not compacts or metric(leader, "passes_total"), "no pass has finished"
+        return (metric(leader, "bytes_total", "topic") - before) / (time.monotonic() - began), backlogs
+
+
+def sustained_ratios(options):
+    with one_round(options.sustained, options.value_bytes, 100_000) as path:
+        plain_rate, _ = saturate(options, path, max(1, options.seconds // 3), compacts=False)
+        rate, backlogs = saturate(options, path, options.seconds, compacts=True)
+    bound = BACKLOG_PER_LIVE_BYTE * options.sustained * (KEY_BYTES + options.value_bytes) + BACKLOG_S * rate
+    print(f"{rate / 2**20:.0f} MiB/s, and {plain_rate / 2**20:.0f} without compaction; backlog in MiB:", *(each >> 20 for each in backlogs))
+    return [("producers' time / that without compaction", plain_rate / rate, 1 / 0.7),
+            (f"largest backlog / its bound of {bound / 2**20:.0f} MiB", max(backlogs) / bound, 1),
+            ("that bound / all that was written", bound / (rate * options.seconds), 0.5)]
+
+
+def cost_ratios(options):
     with one_round(options.keys // 10, options.value_bytes) as path:
         _, tenth_cpu_s = compact_afterwards(options, path, options.keys // 10)
     with one_round(options.keys, options.value_bytes) as path:
         plain_s, cpu_s = compact_afterwards(options, path, options.keys)
         compacting_s, disk_bytes, memory_bytes = compact_meanwhile(options, path)
-    ratios = [("CPU time / that for a tenth of the keys", cpu_s / tenth_cpu_s, 15),
-              ("producer's time / that without compaction", compacting_s / plain_s, 1 / 0.7),
-              ("data directory / live keys and values", disk_bytes / options.keys / (KEY_BYTES + options.value_bytes), 2),
-              (f"peak memory of {memory_bytes >> 20} MiB / its bound", memory_bytes / MEMORY_BYTES_MAX, 1)]
+    return [("CPU time / that for a tenth of the keys", cpu_s / tenth_cpu_s, 15),
+            ("producer's time / that without compaction", compacting_s / plain_s, 1 / 0.7),
+            ("data directory / live keys and values", disk_bytes / options.keys / (KEY_BYTES + options.value_bytes), 2),
+            (f"peak memory of {memory_bytes >> 20} MiB / its bound", memory_bytes / MEMORY_BYTES_MAX, 1)]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--keys", type=int, default=10_000_000)
+    parser.add_argument("--nodes", type=int, choices=(1, 3), default=3)
+    parser.add_argument("--value-bytes", type=int, default=100)
+    parser.add_argument("--sustained", type=int, metavar="KEYS")
+    parser.add_argument("--producers", type=int, default=2)
+    parser.add_argument("--seconds", type=int, default=27)
+    options = parser.parse_args()
+    ratios = sustained_ratios(options) if options.sustained else cost_ratios(options)
     for name, ratio, highest in ratios:
         print(f"{name}: {ratio:.2f} (at most {highest:.2f})")
     sys.exit(any(ratio > highest for _, ratio, highest in ratios))

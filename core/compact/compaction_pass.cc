@@ -15,6 +15,14 @@ constexpr std::size_t FULL_CHUNK_RECORD_COUNT = 512;
 constexpr std::uint64_t FREED_BYTES_PER_STEP_BYTE = 8;
 constexpr Duration READ_KIB_COST = nanoseconds(400);
 constexpr Duration WRITTEN_KIB_COST = microseconds(2);
+// This part of the key maps' memory is left for a pass that interrupts another.
+constexpr std::uint64_t SPARE_MAP_DIVISOR = 16;
+
+std::uint64_t key_map_budget(const CompactionParts& parts) {
+    const std::uint64_t total = parts.options.key_map_bytes;
+    const std::uint64_t spare = total / SPARE_MAP_DIVISOR;
+    return total - std::clamp(parts.stats.key_map_bytes, spare, total - spare);
+}
 
 ChunkHead first_head_of(const PassPlan& plan) {
     const PartitionCompaction& state = plan.state;
@@ -46,9 +54,11 @@ CompactionPass::CompactionPass(const Tools& tools, PassPlan plan, const Hash128&
     : parts_(tools.parts),
       steps_(tools.steps),
       pace_(tools.pace),
+      interrupt_(tools.interrupt),
       plan_(std::move(plan)),
+      other_map_bytes_(parts_.stats.key_map_bytes),
       scanner_(secret, tools.codecs),
-      keys_(parts_.options.key_map_bytes, sequence_distance(plan_.state.log_through, plan_.limit)),
+      keys_(key_map_budget(parts_), sequence_distance(plan_.state.log_through, plan_.limit)),
       filter_(tools.codecs),
       head_(first_head_of(plan_)),
       chunk_(head_.first) {}
@@ -94,7 +104,7 @@ Result<bool> CompactionPass::map_record(const Record& record) {
         }
     };
     MORTAR_TRY(scanner_.scan(yielder_, record, std::cref(put)));
-    parts_.stats.key_map_bytes = keys_.memory_bytes();
+    parts_.stats.key_map_bytes = other_map_bytes_ + keys_.memory_bytes();
     return fits;
 }
 
@@ -177,6 +187,7 @@ Result<void> CompactionPass::end_chunk(Fiber& fiber, Sequence last) {
 Result<RecordBatch> CompactionPass::read(Fiber& fiber, Sequence from, Sequence through) {
     while (true) {
         MORTAR_TRY(pace_.give_way(fiber));
+        MORTAR_TRY(interrupt_(fiber));
         MORTAR_TRY(parts_.find_compacted(plan_.source.topic_id));
         const TopicView::Range range = MORTAR_TRY(parts_.view.range_of(plan_.source));
         visible_first_ = range.first;

@@ -27,12 +27,14 @@ struct PassPlan {
 class CompactionPass {
   public:
     enum class Outcome : std::uint8_t { REACHED_LIMIT, MAP_FILLED };
-    // All outlive it.
+    // What they refer to outlives it.
     struct Tools {
         CompactionParts& parts;
         StepQueue& steps;
         CompactionPace& pace;
         kafka::CodecPool& codecs;
+        // Called before each read. It may run passes of other partitions, and commit the queue.
+        std::function<Result<void>(Fiber&)> interrupt;
     };
 
     CompactionPass(const Tools& tools, PassPlan plan, const Hash128& secret);
@@ -55,7 +57,9 @@ class CompactionPass {
     CompactionParts& parts_;
     StepQueue& steps_;
     CompactionPace& pace_;
+    std::function<Result<void>(Fiber&)> interrupt_;
     PassPlan plan_;
+    std::uint64_t other_map_bytes_;  // of the pass that this one interrupts
     Yielder yielder_;
     KeyScanner scanner_;
     KeyMap keys_;

@@ -20,6 +20,9 @@ constexpr std::int64_t REST_PER_PASS_TIME = 8;
 constexpr Duration REST_PER_KIB = microseconds(100);
 // A backlog of this share of the compacted bytes ends the rest.
 constexpr std::uint64_t URGENT_BACKLOG_DIVISOR = 8;
+// A partition of at most so many steps need not wait for the end of another's pass.
+constexpr std::uint64_t SMALL_PARTITION_STEPS = 4;
+constexpr std::int64_t PASS_TIME_PER_INTERRUPTION = 3;
 // Elections and repairs cause a few.
 constexpr int REPORTED_FAILURE_COUNT = 5;
 
@@ -79,8 +82,7 @@ void Compactor::run(Fiber& fiber) {
         const Result<std::size_t> visited = run_round(fiber);
         if (!visited.ok()) break;
         if (is_behind_) continue;
-        const Duration pause =
-            parts_.options.interval * static_cast<std::int64_t>(1 + *visited / VISITS_PER_INTERVAL);
+        const Duration pause = pause_after(*visited);
         if (!env.scheduler.sleep_until(fiber, deadline_after(env.clock, pause)).ok()) break;
     }
     fiber_id_.reset();
@@ -99,8 +101,38 @@ Result<std::size_t> Compactor::run_round(Fiber& fiber) {
         visited += MORTAR_TRY(visit_topic(fiber, topic_id, ticks));
         next = topics_.upper_bound(topic_id);
     }
-    MORTAR_TRY(steps_.commit(fiber));
+    if (!interrupted_ || steps_.has_step_beside(*interrupted_)) MORTAR_TRY(steps_.commit(fiber));
     return visited;
+}
+
+Duration Compactor::pause_after(std::size_t visited_count) const {
+    return parts_.options.interval *
+           static_cast<std::int64_t>(1 + visited_count / VISITS_PER_INTERVAL);
+}
+
+Result<void> Compactor::interrupt_pass(Fiber& fiber) {
+    const MonoTime began = parts_.env.clock.now();
+    if (interrupted_ || began < interrupt_at_) return {};
+    interrupted_ = running_;
+    const Result<std::size_t> visited = run_round(fiber);
+    running_ = std::exchange(interrupted_, std::nullopt);
+    if (!visited.ok()) return visited.error();
+    const MonoTime now = parts_.env.clock.now();
+    interrupt_at_ =
+        now + std::max(pause_after(*visited), (now - began) * PASS_TIME_PER_INTERRUPTION);
+    return {};
+}
+
+bool Compactor::may_visit(PartitionKey key) const {
+    const auto failure = failures_.find(key);
+    if (failure != failures_.end() && parts_.env.clock.now() < failure->second.retry_at)
+        return false;
+    if (!interrupted_) return true;
+    // A visit starts from the committed state.
+    if (interrupted_ == key || steps_.has_step(key)) return false;
+    const PartitionCompactionStatus status = status_of(key);
+    return status.dirty_bytes + status.clean_bytes <=
+           parts_.options.step_bytes * SMALL_PARTITION_STEPS;
 }
 
 Result<std::size_t> Compactor::visit_topic(Fiber& fiber, TopicId topic_id, bool ticks) {
@@ -112,9 +144,7 @@ Result<std::size_t> Compactor::visit_topic(Fiber& fiber, TopicId topic_id, bool 
         if (topic.is(ErrorCode::UNKNOWN_TOPIC)) forget(topic_id);
         if (!topic.ok() || index == (*topic)->partition_count) return index;
         if (ticks && !(*topic)->compaction.of(index).tombstones.empty()) steps_.add_tick(topic_id);
-        const auto failure = failures_.find(key);
-        if (failure != failures_.end() && parts_.env.clock.now() < failure->second.retry_at)
-            continue;
+        if (!may_visit(key)) continue;
         const Result<void> visited = visit(fiber, key);
         if (visited.is(ErrorCode::CANCELLED)) return visited.error();
         // A queued step reports its own outcome, which must not hide this error.
@@ -140,7 +170,7 @@ Result<void> Compactor::visit(Fiber& fiber, PartitionKey key) {
     std::optional<PassPlan> plan = plan_pass(topic, partition);
     if (!plan) return {};
     plan->state = std::move(state);
-    plan->is_extra = was_behind_;
+    plan->is_extra = was_behind_ || interrupted_.has_value();
     return run_pass(fiber, *plan);
 }
 
@@ -198,11 +228,16 @@ std::optional<PassPlan> Compactor::plan_pass(const Topic& topic, const Partition
 Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
     const MonoTime began = parts_.env.clock.now();
     const std::uint64_t read_bytes = parts_.stats.read_bytes;
+    const std::uint64_t map_bytes = parts_.stats.key_map_bytes;
+    MORTAR_SOMETIMES(interrupted_.has_value(), "compaction: a small partition overtakes a pass");
     running_ = plan.source;
+    interrupt_at_ = began + parts_.options.interval;
+    const CompactionPass::Tools tools{parts_, steps_, pace_, codecs_,
+                                      [this](Fiber& own) { return interrupt_pass(own); }};
     const Result<CompactionPass::Outcome> outcome =
-        CompactionPass({parts_, steps_, pace_, codecs_}, plan, secret_).run(fiber);
+        std::make_unique<CompactionPass>(tools, plan, secret_)->run(fiber);
     running_.reset();
-    parts_.stats.key_map_bytes = 0;
+    parts_.stats.key_map_bytes = map_bytes;
     // By its size too, because the pass may have spent its time waiting.
     const auto read_kib = static_cast<std::int64_t>((parts_.stats.read_bytes - read_bytes) >> 10);
     const MonoTime now = parts_.env.clock.now();
@@ -258,7 +293,7 @@ PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {
     const Partition* partition = parts_.partitions.find(key);
     if (topic == nullptr || partition == nullptr || key.partition.value >= topic->partition_count)
         return {};
-    PartitionCompactionStatus status{running_ == key,
+    PartitionCompactionStatus status{running_ == key || interrupted_ == key,
                                      dirty_bytes_of(*topic, *partition, partition->readable_seq()),
                                      clean_bytes_of(parts_, *topic, key.partition)};
     const auto failure = failures_.find(key);

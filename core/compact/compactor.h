@@ -1,5 +1,6 @@
 // The Compactor compacts all partitions of compacted topics, one at a time, for one term of a leader (docs/compaction.md).
 // Shape:    a round visits each partition. It adopts chunks that the catalog does not know yet, or runs one pass if that is due.
+//           A long pass is interrupted by rounds over the small partitions, whose own passes are not interrupted.
 //           A partition that fails is tried again later, and delays no other. Without a compacted topic it has no fiber.
 // Suspends: nothing that is public.
 #pragma once
@@ -37,6 +38,9 @@ class Compactor final : public CompactionStatus {
     void run(Fiber& fiber);
     // Returns how many partitions it has visited.
     Result<std::size_t> run_round(Fiber& fiber);
+    Duration pause_after(std::size_t visited_count) const;
+    Result<void> interrupt_pass(Fiber& fiber);
+    bool may_visit(PartitionKey key) const;
     Result<std::size_t> visit_topic(Fiber& fiber, TopicId topic_id, bool ticks);
     Result<void> visit(Fiber& fiber, PartitionKey key);
     Result<void> adopt_chunks(Fiber& fiber, PartitionKey key, const PartitionCompaction& before);
@@ -59,6 +63,8 @@ class Compactor final : public CompactionStatus {
     std::map<PartitionKey, History> histories_;
     std::map<PartitionKey, Failure> failures_;
     std::optional<PartitionKey> running_;
+    std::optional<PartitionKey> interrupted_;
+    MonoTime interrupt_at_;
     bool is_behind_ = false;   // a pass of this round stopped short of its limit
     bool was_behind_ = false;  // in the round before
     MonoTime started_at_;

@@ -30,6 +30,7 @@ class StepQueue {
     void on_backup_ended() { backup_ended_.notify_all(); }
 
     bool has_step(PartitionKey source) const { return steps_.contains(source); }
+    bool has_step_beside(PartitionKey source) const { return steps_.size() > steps_.count(source); }
     bool is_full() const;
     // Leaves the queue empty. CANCELLED only.
     Result<void> commit(Fiber& fiber);

@@ -1,5 +1,5 @@
 // A compacted topic shrinks on every running node and keeps its table, through two of these: a node that is away for several passes
-// and then leads, nearly full disks, a corrupt companion, a restore, and restarts while tombstones age.
+// and then leads, nearly full disks, a corrupt companion, a restore, and restarts while tombstones age. A long pass holds up nobody.
 #include <fmt/format.h>
 
 #include <array>
@@ -46,7 +46,8 @@ class CompactedTableTest {
         MORTAR_TRY(expect_shrinking("on a healthy cluster"));
         for (int i = 0; i < 2; ++i)
             MORTAR_TRY((this->*CASES.at(rng_.below(CASES.size())))());
-        return rng_.one_in(3) ? lose_companion() : Result<void>();
+        if (rng_.one_in(3)) return lose_companion();
+        return rng_.one_in(2) ? share_slow_links() : Result<void>();
     }
 
   private:
@@ -149,6 +150,57 @@ class CompactedTableTest {
             cluster_.expect(cluster_.world().now() >= due, "a tombstone stays for its time"));
         MORTAR_TRY(expect_compacted("the age of a tombstone outlasts restarts"));
         return configure({{"delete.retention.ms", "500"}});
+    }
+
+    // Another topic's pass fills the links for eight seconds.
+    Result<void> share_slow_links() {
+        constexpr std::uint64_t BULK_BYTES = 3u << 20;
+        constexpr Duration COMMIT_WITHIN = milliseconds(500);
+        for (const auto& broker : cluster_.brokers()) {
+            broker->configure = [](BrokerOptions& options) {
+                options.flow = {};
+                options.compaction.chunk_bytes = 16u << 10;
+                options.compaction.step_bytes = 2 * BULK_BYTES;
+            };
+        }
+        MORTAR_TRY(site_.restart_all());
+        MORTAR_TRY(cluster_.create_topic("bulk"));
+        MORTAR_TRY(cluster_.publish("bulk", BULK_BYTES));
+        MORTAR_TRY(publish({DOOMED_KEY, "connects"}));
+        BrokerNode& leader = *MORTAR_TRY(cluster_.await_healthy());
+        for (const auto& broker : cluster_.brokers()) {
+            if (broker.get() != &leader)
+                cluster_.break_link(leader, *broker, {.latency = {}, .bytes_per_ms = 400});
+        }
+        MORTAR_TRY(call([this](Fiber& fiber) {
+            const client::QueryContext context = table_.context();
+            return client::configure(fiber, context.env, context.link, "bulk", std::nullopt,
+                                     {{"cleanup.policy", "compact"}}, context.deadline);
+        }));
+        const auto copied_bytes = [&leader] {
+            return leader.broker()
+                ->node_status()
+                .compaction.value_or(CompactionStats{})
+                .written_bytes;
+        };
+        MORTAR_TRY(cluster_.await("a long pass begins", seconds(20),
+                                  [&] { return copied_bytes() > BULK_BYTES / 4; }));
+        const MonoTime began = cluster_.world().now();
+        MORTAR_TRY(publish({DOOMED_KEY, "waits"}));
+        const Duration latency = cluster_.world().now() - began;
+        MORTAR_TRY(cluster_.expect(
+            latency < COMMIT_WITHIN,
+            fmt::format("chunks leave room for a message, but it takes {} ms", latency.to_ms())));
+        const std::uint64_t pass = compaction().of(0).pass;
+        MORTAR_TRY(cluster_.await("the table is compacted", seconds(20),
+                                  [&] { return compaction().of(0).pass > pass; }));
+        MORTAR_TRY(cluster_.expect(copied_bytes() < BULK_BYTES * 9 / 10,
+                                   "a small partition does not wait for a long pass"));
+        return cluster_.await("the long pass ends", seconds(20), [&leader] {
+            const PartitionCompaction& state =
+                leader.broker()->catalog().find_topic("bulk")->compaction.of(0);
+            return state.pass > 0 && !state.is_pass_running();
+        });
     }
 
     Result<void> call(std::function<Result<void>(Fiber&)> job) {

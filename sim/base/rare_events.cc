@@ -526,6 +526,7 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "compaction: readers are switched", "both logs may be trimmed"},
         {BOTH, "compaction: chunks are adopted", "their step was interrupted before its switch"},
         {BOTH, "compaction: an interrupted pass is continued", "its key map is built again"},
+        {NONE, "compaction: a small partition overtakes a pass", "both share the queue of steps"},
         {NONE, "read: compaction overtakes a read", "it is repeated in the companion"},
         {BOTH, "compaction checker: a tombstone expires", "its key's earlier values must be gone"},
         {BOTH, "compaction checker: an aborted message is removed", "it supersedes nothing"},

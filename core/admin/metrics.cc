@@ -81,7 +81,7 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_compaction_passes_total", "counter",
      "Finished compaction passes, in all partitions."},
     {"mortarmq_compaction_failing_partitions", "gauge",
-     "Partitions whose last attempt at compaction failed."},
+     "Partitions whose compaction fails or awaits a backup."},
     {"mortarmq_compaction_read_bytes_total", "counter",
      "Bytes that this leader has read for compaction."},
     {"mortarmq_compaction_written_bytes_total", "counter",

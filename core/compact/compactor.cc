@@ -299,6 +299,10 @@ PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {
     const auto failure = failures_.find(key);
     if (failure != failures_.end() && failure->second.count == REPORTED_FAILURE_COUNT)
         status.error = failure->second.reason;
+    const auto settings = topics_.find(key.topic_id);
+    if (status.error.empty() && steps_.waits_for_backup() && settings != topics_.end() &&
+        (steps_.has_step(key) || backlog_of(parts_, *topic, settings->second, *partition).is_due))
+        status.error = "compaction is paused until the running backup ends";
     return status;
 }
 

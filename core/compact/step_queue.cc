@@ -222,8 +222,12 @@ Result<void> StepQueue::propose(Fiber& fiber) {
             });
         if (proposed.ok()) return {};
         if (!proposed.is(ErrorCode::BACKPRESSURE)) return proposed.error();
-        if (!parts_.metadata.catalog().running_backups().empty())
-            MORTAR_TRY(backup_ended_.wait(fiber));
+        if (parts_.metadata.catalog().running_backups().empty()) continue;
+        parts_.env.log.info("compaction_paused", {{"reason", "a backup is running"}});
+        waits_for_backup_ = true;
+        const Result<void> ended = backup_ended_.wait(fiber);
+        waits_for_backup_ = false;
+        MORTAR_TRY(ended);
     }
 }
 

@@ -32,6 +32,7 @@ class StepQueue {
     bool has_step(PartitionKey source) const { return steps_.contains(source); }
     bool has_step_beside(PartitionKey source) const { return steps_.size() > steps_.count(source); }
     bool is_full() const;
+    bool waits_for_backup() const { return waits_for_backup_; }
     // Leaves the queue empty. CANCELLED only.
     Result<void> commit(Fiber& fiber);
     // Sizes the current step by the free space, unless that is done.
@@ -78,6 +79,7 @@ class StepQueue {
     int timed_count_ = 0;                      // of that step's chunks
     std::optional<std::uint64_t> room_bytes_;  // what the current step may still write
     bool lacks_space_ = false;
+    bool waits_for_backup_ = false;
     Event backup_ended_;
 };
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Compaction on real brokers, seen through kcat and the CLI. usage: compaction_test.py BIN [TEST...]"""
 
+import os
 import random
 import re
 import shutil
@@ -165,6 +166,22 @@ class Slow(CompactionCase):
         self.configure("retention.ms=1")
         self.await_rows([])
         self.wait_until(lambda: bytes_in(self.cluster.nodes[0].data / "topics") < MIB, "free space")
+
+    def test_a_pause_for_a_backup_is_reported(self):
+        self.start().create_topic("t")
+        self.write([("key", "x" * 100_000)] * 400)
+        self.write_end()
+        with self.cluster.popen("backup", "-", token="", stdout=subprocess.PIPE) as backup:
+            # It has begun, and blocks on the pipe.
+            self.assertTrue(os.read(backup.stdout.fileno(), 1))
+            self.configure(COMPACT, AT_ONCE)
+            self.wait_until(lambda: self.metric("failing_partitions") and "compaction_paused" in self.cluster.logs(), "the pause")
+            self.assertIn("until the running backup ends", self.cluster.cli("topics", "describe", "t", "--json"))
+            while os.read(backup.stdout.fileno(), MIB):
+                pass
+        self.assertEqual(backup.returncode, 0)
+        self.wait_until(lambda: self.metric("passes_total"), "the pass")
+        self.assertEqual(self.metric("failing_partitions"), 0)
 
     def test_thousands_of_partitions(self):
         self.start()

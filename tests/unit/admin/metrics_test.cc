@@ -230,7 +230,7 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_compaction_backlog_bytes gauge
 # HELP mortarmq_compaction_passes_total Finished compaction passes, in all partitions.
 # TYPE mortarmq_compaction_passes_total counter
-# HELP mortarmq_compaction_failing_partitions Partitions whose last attempt at compaction failed.
+# HELP mortarmq_compaction_failing_partitions Partitions whose compaction fails or awaits a backup.
 # TYPE mortarmq_compaction_failing_partitions gauge
 # HELP mortarmq_compaction_read_bytes_total Bytes that this leader has read for compaction.
 # TYPE mortarmq_compaction_read_bytes_total counter

@@ -20,7 +20,7 @@ std::string compaction_text(const ordered_json& compaction) {
     if (compaction.contains("pass_end"))
         text += fmt::format("; a pass is at sequence {} of {}", field("pass_position"),
                             field("pass_end"));
-    if (compaction.contains("error")) text += "; the last attempt failed: " + field("error");
+    if (compaction.contains("error")) text += "; delayed: " + field("error");
     return text;
 }
 

@@ -11,6 +11,8 @@ namespace {
 // For a range to be validated and get its turn.
 constexpr Duration IMPORT_ADMISSION_TIMEOUT = seconds(5);
 constexpr std::size_t MIRROR_READ_BYTES_MAX = 1U << 20;
+// Even with the longest names and the most topics, they fit in a response.
+constexpr std::size_t MIRROR_GROUPS_PER_PAGE = 64;
 
 // The ranges of one request that wait for their commit.
 struct PendingRanges {
@@ -37,6 +39,18 @@ Result<ByteVector> audited(const Caller& caller, std::string_view action, std::s
     caller.audit(action, name, done.ok() ? nullptr : &done.error());
     MORTAR_TRY(done);
     return ByteVector();
+}
+
+std::vector<TopicId> imported_topics(const GroupReport& group, const Catalog& catalog,
+                                     const Caller& caller) {
+    std::vector<TopicId> topic_ids;
+    for (const TopicReport& used : group.topics) {
+        const Topic* topic = catalog.find_topic(used.name);
+        if (topic != nullptr && topic->cleanup.is_mirror && may_import(caller, used.name) &&
+            std::ranges::any_of(used.partitions, &PartitionReport::is_imported))
+            topic_ids.push_back(topic->topic_id);
+    }
+    return topic_ids;
 }
 
 Error not_validated() {
@@ -183,6 +197,40 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
         return {};
     };
     return audited(caller, "import Kafka offsets", request.group,
+                   parts_.groups.import_offsets(fiber, group));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::ListMirrorGroups& request) {
+    wire::MirrorGroupList list;
+    const auto add = [&](const GroupReport& group) {
+        std::vector<TopicId> topic_ids = imported_topics(group, parts_.metadata.catalog(), caller);
+        if (group.generation == 0 && !topic_ids.empty())
+            list.groups.push_back({group.raw_name, std::move(topic_ids)});
+        if (list.groups.size() < MIRROR_GROUPS_PER_PAGE) return true;
+        list.next_after = group.name;
+        return false;
+    };
+    std::optional<std::string> after;
+    if (!request.after.empty()) after = request.after;
+    MORTAR_TRY(parts_.groups.load(fiber, GroupKind::KAFKA));
+    MORTAR_TRY(parts_.groups.list(fiber, GroupKind::KAFKA, caller.permissions(), after, add));
+    return wire::encode_result(list);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::DeleteMirrorOffsets& request) {
+    GroupImport group{.name = request.group, .permissions = caller.permissions(), .deletes = true};
+    for (const PartitionKey key : request.keys) {
+        MORTAR_TRY(authorize(caller, key.topic_id));
+        group.offsets.push_back({key, 0, {}});
+    }
+    group.check = [&]() -> Result<void> {
+        for (const PartitionKey key : request.keys)
+            MORTAR_TRY(mirrors_.check_open(key.topic_id));
+        return {};
+    };
+    return audited(caller, "delete imported Kafka offsets", request.group,
                    parts_.groups.import_offsets(fiber, group));
 }
 

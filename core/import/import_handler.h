@@ -47,6 +47,9 @@ class ImportHandler {
                               const wire::CommitMirrorOffsets& request);
     Result<ByteVector> handle(Fiber& fiber, Caller& caller, const wire::StopMirror& request);
     Result<ByteVector> handle(Fiber& fiber, Caller& caller, const wire::PromoteMirror& request);
+    Result<ByteVector> handle(Fiber& fiber, Caller& caller, const wire::ListMirrorGroups& request);
+    Result<ByteVector> handle(Fiber& fiber, Caller& caller,
+                              const wire::DeleteMirrorOffsets& request);
 
     // Returns the topic's name.
     Result<std::string> authorize(Caller& caller, TopicId topic_id) const;

@@ -13,6 +13,8 @@ namespace {
 constexpr std::size_t REPORT_SLICE_WORK = 128u << 10;
 constexpr std::size_t PARTITION_REPORT_WORK = 128;
 constexpr Duration REPORT_PAUSE = microseconds(300);
+// Marks an imported offset until a commit replaces it. No cluster reaches this epoch, so OffsetFetch reports none.
+constexpr std::int32_t IMPORTED_OFFSET_EPOCH = INT32_MAX;
 
 using NamedGroup = Coordinator::Groups::value_type;
 using PartitionReports = std::map<PartitionKey, PartitionReport>;
@@ -27,8 +29,10 @@ PartitionReports partitions_in_use(const Catalog& catalog,
     }
     if (offsets == nullptr) return reports;
     for (const Offsets::value_type& each : *offsets) {
-        if (each.second.offset >= 0 && topic_of(each, catalog) != nullptr)
-            reports[each.first].offset = static_cast<std::uint64_t>(each.second.offset);
+        if (each.second.offset < 0 || topic_of(each, catalog) == nullptr) continue;
+        PartitionReport& report = reports[each.first];
+        report.offset = static_cast<std::uint64_t>(each.second.offset);
+        report.is_imported = each.second.leader_epoch == IMPORTED_OFFSET_EPOCH;
     }
     return reports;
 }
@@ -154,6 +158,16 @@ bool may_import_into(const GroupImport& group, Coordinator& coordinator, const C
                             : may_add_topics(rights, group.name, current, added));
 }
 
+std::vector<PartitionKey> imported_keys(const GroupImport& group, const Offsets& known) {
+    std::vector<PartitionKey> keys;
+    for (const GroupImport::Offset& each : group.offsets) {
+        const auto found = known.find(each.key);
+        if (found != known.end() && found->second.leader_epoch == IMPORTED_OFFSET_EPOCH)
+            keys.push_back(each.key);
+    }
+    return keys;
+}
+
 Error no_kafka_group() {
     return make_error(ErrorCode::UNKNOWN_GROUP, "no Kafka group of that name");
 }
@@ -244,10 +258,16 @@ Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport&
     const GroupProtocol* present = coordinator.find(group.name);
     const bool is_used_here = present != nullptr && present->summary().generation > 0;
     const Offsets* known = coordinator.offsets_of(group.name);
+    if (group.deletes) {
+        std::vector<PartitionKey> keys;
+        if (known != nullptr && !is_used_here) keys = imported_keys(group, *known);
+        return outcome_of_change(coordinator.delete_offsets(fiber, group.name, keys));
+    }
     Offsets offsets;
     for (const auto& [key, offset, metadata] : group.offsets) {
         // A leader epoch of the other cluster would stall consumers.
-        CommittedOffset next{static_cast<std::int64_t>(offset), -1, std::string(metadata),
+        CommittedOffset next{static_cast<std::int64_t>(offset), IMPORTED_OFFSET_EPOCH,
+                             std::string(metadata),
                              MORTAR_TRY(term->view.find(key.topic_id))->created_by};
         if (known != nullptr && known->contains(key)) {
             const CommittedOffset& last = known->at(key);

@@ -43,8 +43,9 @@ struct GroupImport {
     bool may_rewind = false;  // unless the group has had members here
     const Permissions* permissions = nullptr;
     std::vector<Offset> offsets = {};
-    // Called in the same turn as the change. If it succeeds, all the partitions exist.
+    // Called in the same turn as the change. If it succeeds, all the topics exist.
     std::function<Result<void>()> check = nullptr;
+    bool deletes = false;  // the other cluster has no offsets for these keys
 };
 
 class GroupProvider {

@@ -51,6 +51,18 @@ void import_fields(auto& io, MaybeConst<StopMirror> auto& request) {
 void import_fields(auto& io, MaybeConst<PromoteMirror> auto& request) {
     io(request.topic_id, request.ends, request.ages);
 }
+void import_fields(auto& io, MaybeConst<ListMirrorGroups> auto& request) {
+    io(request.after);
+}
+void import_fields(auto& io, MaybeConst<DeleteMirrorOffsets> auto& request) {
+    io(request.group, request.keys);
+}
+void import_fields(auto& io, MaybeConst<MirrorGroup> auto& group) {
+    io(group.name, group.topic_ids);
+}
+void import_fields(auto& io, MaybeConst<MirrorGroupList> auto& list) {
+    io(list.groups, list.next_after);
+}
 void import_fields(auto& io, MaybeConst<MirrorList> auto& list) {
     io(list.free_bytes, list.topics);
 }
@@ -167,6 +179,10 @@ ByteVector encode_result(const MirrorList& result) {
     return encode_import_result(result);
 }
 
+ByteVector encode_result(const MirrorGroupList& result) {
+    return encode_import_result(result);
+}
+
 ByteVector encode_result(const MirrorState& result) {
     return encode_import_result(result);
 }
@@ -177,6 +193,10 @@ ByteVector encode_result(const std::vector<MirrorRange>& result) {
 
 Result<MirrorList> decode_mirror_list(ByteSpan result) {
     return decode_import_result<MirrorList>(result);
+}
+
+Result<MirrorGroupList> decode_mirror_groups(ByteSpan result) {
+    return decode_import_result<MirrorGroupList>(result);
 }
 
 Result<MirrorState> decode_mirror_state(ByteSpan result) {

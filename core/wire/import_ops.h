@@ -88,15 +88,34 @@ struct PromoteMirror {
     std::vector<std::uint64_t> ends = {};
     std::vector<MirrorAge> ages = {};  // oldest first
 };
+// Returns a MirrorGroupList, of the groups whose imported offsets DeleteMirrorOffsets could delete.
+struct ListMirrorGroups {
+    std::string after = {};  // empty, or the next_after of the previous page
+};
+// Deletes those of the offsets that were imported and not replaced since, unless the group has had members in this cluster.
+struct DeleteMirrorOffsets {
+    std::string group;
+    std::vector<PartitionKey> keys = {};
+};
 
 // The number of an action is its place here.
-using ImportRequest =
-    std::variant<ListMirrors, DescribeMirror, DeclareMirror, AppendToMirrors, ReadMirror,
-                 TrimMirror, CommitMirrorOffsets, StopMirror, PromoteMirror>;
+using ImportRequest = std::variant<ListMirrors, DescribeMirror, DeclareMirror, AppendToMirrors,
+                                   ReadMirror, TrimMirror, CommitMirrorOffsets, StopMirror,
+                                   PromoteMirror, ListMirrorGroups, DeleteMirrorOffsets>;
 
 struct MirrorList {
     std::uint64_t free_bytes = 0;  // that the leader's disk can still take
     std::vector<std::string> topics = {};
+};
+
+struct MirrorGroup {
+    std::string name;
+    std::vector<TopicId> topic_ids = {};
+};
+
+struct MirrorGroupList {
+    std::vector<MirrorGroup> groups = {};
+    std::string next_after = {};  // empty on the last page
 };
 
 struct MirrorState {
@@ -114,9 +133,11 @@ void encode(ByteVector& out, const ImportRequest& request);
 Result<ImportRequest> decode_import_request(ByteSpan payload);
 
 ByteVector encode_result(const MirrorList& result);
+ByteVector encode_result(const MirrorGroupList& result);
 ByteVector encode_result(const MirrorState& result);
 ByteVector encode_result(const std::vector<MirrorRange>& result);
 Result<MirrorList> decode_mirror_list(ByteSpan result);
+Result<MirrorGroupList> decode_mirror_groups(ByteSpan result);
 Result<MirrorState> decode_mirror_state(ByteSpan result);
 Result<std::vector<MirrorRange>> decode_mirror_ranges(ByteSpan result);
 

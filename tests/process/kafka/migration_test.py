@@ -2,6 +2,7 @@
 """mortarmq-migrate with Apache Kafka as its source. usage: migration_test.py BIN [TEST...]"""
 
 import contextlib
+import functools
 import itertools
 import json
 import random
@@ -177,6 +178,30 @@ class Topics(KafkaSourceCase):
         self.promote(copier)
         self.assertEqual(sorted(self.read_in_group("classic", "first").split()), ["c", "d"])
 
+    def test_deleted_offsets_go_here_too(self):
+        def commit(admin, group, *partitions):
+            offsets = [kafka.TopicPartition("t", partition, 1) for partition in partitions]
+            self.await_all(admin.alter_consumer_group_offsets([kafka.ConsumerGroupTopicPartitions(group, offsets)]))
+
+        self.create("t", partition_count=2)
+        for partition in (0, 1):
+            self.write("t", "ab", partition=partition)
+        here, pages = self.admin(), [f"gone{number:02}" for number in range(70)]
+        self.consumer(**self.there).committed([kafka.TopicPartition("t", 0)], PATIENCE_S)  # waits for the coordinator
+        for group in (*pages, "partly", "replaced", "late", "kept"):
+            commit(self.source_admin, group, 0, 1)
+        self.migrate("copy", "--once")
+        for group in ("replaced", "local"):
+            commit(here, group, 0)
+        self.await_all(self.source_admin.delete_consumer_groups([*pages, "partly", "replaced"]))
+        commit(self.source_admin, "partly", 1)
+        self.migrate("copy", "--once")
+        self.assertEqual(self.committed_offsets(pages[-1], "t", 2), [0, 0])
+        self.await_all(self.source_admin.delete_consumer_groups(["late"]))
+        self.migrate("promote", "--yes", "--wait", "0")
+        expected = {"partly": [0, 1], "replaced": [1, 0], "local": [1, 0], "late": [0, 0], "kept": [1, 1]}
+        self.assertEqual({group: self.committed_offsets(group, "t", 2) for group in expected}, expected)
+
     def test_a_changed_source_stops_only_its_topic(self):
         causes = {"deleted": "deleted at the source", "shorter": "truncated or re-created", "longer": "differs from its copy",
                   "trimmed": "trimmed past the copy", "taken": "is not a mirror", "large": "15.75 MiB"}
@@ -344,16 +369,20 @@ class ThreeBrokers(MigrationCase, ExampleCase):
         brokers = [self.enterContext(servers.kafka(more=shared, node_id=node_id, controller_port=controller)) for node_id in (1, 2, 3)]
         there = {"bootstrap_servers": f"127.0.0.1:{brokers[0].port}"}
         self.start()
+        readers = [self.consumer(group) for group in "abc"]
+
+        def commit(consumer, offsets):
+            with contextlib.suppress(kafka.KafkaException):
+                return not any(each.error for each in consumer.commit(offsets=offsets, asynchronous=False))
+            return False
 
         def advance(offset):
             self.produce("t", [{"value": "v", "partition": partition} for partition in range(3)], enable_idempotence=True, **there)
             offsets = [kafka.TopicPartition("t", partition, offset) for partition in range(3)]
             for group in "abc":  # one for each coordinator
-                consumer = self.consumer(group, **there)
-                consumer.committed(offsets, PATIENCE_S)  # waits for the coordinator
-                consumer.commit(offsets=offsets, asynchronous=False)
+                self.wait_until(functools.partial(commit, self.consumer(group, **there), offsets), "a coordinator")
             self.wait_until(lambda: "t" in self.cluster.cli("topics", "list").split(), "the mirror")
-            self.wait_until(lambda: all(self.committed_offsets(group, "t", 3) == [offset] * 3 for group in "abc"), "the offsets")
+            self.wait_until(lambda: all(each.offset == offset for reader in readers for each in reader.committed(offsets, PATIENCE_S)), "the offsets")
 
         self.source = ["--from", f"127.0.0.1:{brokers[2].port}"]
         copier = self.start_copy()

@@ -169,7 +169,8 @@ class Copier {
         group_count_ = groups.size();
         refused_group_count_ = 0;
         for (const SourceGroup& group : groups) {
-            if (copied_offsets_[group.name] == group.offsets) continue;
+            const auto copied = copied_offsets_.find(group.name);
+            if (copied != copied_offsets_.end() && copied->second == group.offsets) continue;
             // A continuous copy runs beside `promote`, and must not replace its offsets by older ones.
             Result<void> committed = migration_.commit(group, topics_, options_.once);
             if (committed.is(ErrorCode::TIMED_OUT)) return committed;

@@ -62,6 +62,42 @@ Result<void> add_orphans(Target& target, std::vector<SourceTopic>& topics) {
     return {};
 }
 
+// For each group, the healthy mirrors in which it has copied offsets.
+using CopiedGroups = std::map<std::string, std::vector<const TopicPair*>>;
+
+Result<CopiedGroups> list_copied_groups(Target& target, const std::vector<TopicPair>& topics) {
+    std::map<TopicId, const TopicPair*> mirrors;
+    for (const TopicPair& topic : topics) {
+        if (topic.is_healthy_mirror()) mirrors[topic.mirror().topic_id] = &topic;
+    }
+    CopiedGroups copied;
+    wire::MirrorGroupList page;
+    do {
+        const ByteVector result = MORTAR_TRY(target.ask(wire::ListMirrorGroups{page.next_after}));
+        page = MORTAR_TRY(wire::decode_mirror_groups(result));
+        for (const wire::MirrorGroup& group : page.groups) {
+            for (const TopicId topic_id : group.topic_ids) {
+                if (mirrors.contains(topic_id)) copied[group.name].push_back(mirrors.at(topic_id));
+            }
+        }
+    } while (!page.next_after.empty());
+    return copied;
+}
+
+void note_absent(SourceGroup& group, const TopicPair& topic) {
+    for (std::uint16_t i = 0; i < topic.shared_count(); ++i) {
+        if (!group.offsets.contains({topic.name, i})) group.absent.emplace_back(topic.name, i);
+    }
+}
+
+Result<void> change_group(Target& target, const std::string& name, wire::ImportRequest request) {
+    const Result<ByteVector> changed = target.ask(std::move(request));
+    if (changed.ok()) return {};
+    return make_error(
+        changed.error().code,
+        fmt::format("cannot set the offsets of group {} here: {}", name, changed.error().detail));
+}
+
 }  // namespace
 
 std::uint64_t now_unix_ms() {
@@ -247,8 +283,13 @@ Result<void> Migration::stop(TopicPair& topic, const std::string& difference) co
 }
 
 Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPair>& topics) const {
-    std::vector<SourceGroup> groups = MORTAR_TRY(source.list_groups());
+    CopiedGroups copied = MORTAR_TRY(list_copied_groups(target, topics));
+    std::vector<std::string> names;
+    std::ranges::transform(copied, std::back_inserter(names), &CopiedGroups::value_type::first);
+    std::vector<SourceGroup> groups = MORTAR_TRY(source.list_groups(names));
     for (SourceGroup& group : groups) {
+        for (const TopicPair* topic : copied[group.name])
+            note_absent(group, *topic);
         std::erase_if(group.offsets, [&topics](const auto& each) {
             const TopicPair* topic = find_pair(topics, each.first.first);
             return topic == nullptr || !topic->is_healthy_mirror() ||
@@ -258,7 +299,9 @@ Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPai
             committed.offset =
                 std::min(committed.offset, find_pair(topics, key.first)->mirror().ends[key.second]);
     }
-    std::erase_if(groups, [](const SourceGroup& group) { return group.offsets.empty(); });
+    std::erase_if(groups, [](const SourceGroup& group) {
+        return group.offsets.empty() && group.absent.empty();
+    });
     return groups;
 }
 
@@ -273,11 +316,13 @@ Result<void> Migration::commit(const SourceGroup& group, const std::vector<Topic
                 {find_pair(topics, key.first)->key(key.second), committed.offset,
                  committed.metadata.substr(0, wire::IMPORTED_METADATA_BYTES_MAX + 1)});
         }
-        const Result<ByteVector> committed = target.ask(std::move(request));
-        if (!committed.ok())
-            return make_error(committed.error().code,
-                              fmt::format("cannot set the offsets of group {} here: {}", group.name,
-                                          committed.error().detail));
+        MORTAR_TRY(change_group(target, group.name, std::move(request)));
+    }
+    for (auto next = group.absent.begin(); may_rewind && next != group.absent.end();) {
+        wire::DeleteMirrorOffsets request{group.name};
+        for (; next != group.absent.end() && request.keys.size() < OFFSETS_PER_COMMIT; ++next)
+            request.keys.push_back(find_pair(topics, next->first)->key(next->second));
+        MORTAR_TRY(change_group(target, group.name, std::move(request)));
     }
     return {};
 }

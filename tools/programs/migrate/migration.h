@@ -80,6 +80,7 @@ struct Migration {
     Result<void> stop(TopicPair& topic, const std::string& difference) const;
     // Only the offsets in healthy mirrors, each at most at the mirror's end.
     Result<std::vector<SourceGroup>> groups_of(const std::vector<TopicPair>& topics) const;
+    // may_rewind: offsets may also go back, or be deleted.
     Result<void> commit(const SourceGroup& group, const std::vector<TopicPair>& topics,
                         bool may_rewind) const;
 };

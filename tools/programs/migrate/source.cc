@@ -261,10 +261,11 @@ Result<std::vector<std::uint64_t>> Source::offsets_at(const SourceTopic& topic,
     const PartitionNumbers times =
         each_partition(std::span(&topic, 1), static_cast<std::int64_t>(unix_ms));
     PartitionNumbers found;
-    MORTAR_TRY(retry([&]() -> Result<void> {
+    const auto search = [&]() -> Result<void> {
         found = MORTAR_TRY(uncommitted_->offsets_at(times, timeout_ms_));
         return {};
-    }));
+    };
+    MORTAR_TRY(retry(search));
     std::vector<std::uint64_t> offsets;
     for (const auto& [key, offset] : found) {
         const std::uint64_t end = topic.partitions[key.second].end;
@@ -273,15 +274,17 @@ Result<std::vector<std::uint64_t>> Source::offsets_at(const SourceTopic& topic,
     return offsets;
 }
 
-Result<std::vector<SourceGroup>> Source::list_groups() {
-    Result<std::vector<SourceGroup>> groups = read_groups();
+Result<std::vector<SourceGroup>> Source::list_groups(const std::vector<std::string>& known) {
+    Result<std::vector<SourceGroup>> groups = read_groups(known);
     // This also ends the pending requests.
     if (!groups.ok()) MORTAR_TRY(reconnect());
     return groups;
 }
 
-Result<std::vector<SourceGroup>> Source::read_groups() {
+Result<std::vector<SourceGroup>> Source::read_groups(const std::vector<std::string>& known) {
     std::map<std::string, SourceGroup> described = MORTAR_TRY(describe_groups());
+    for (const std::string& name : known)
+        described.try_emplace(name, SourceGroup{name});
     std::vector<SourceGroup> groups;
     groups.reserve(described.size());
     for (auto& [name, group] : described)

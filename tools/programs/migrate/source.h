@@ -43,6 +43,7 @@ struct SourceGroup {
     bool has_members = false;
     bool has_unknown_protocol = false;
     Offsets offsets = {};
+    std::vector<TopicPartition> absent = {};  // no offset there, but perhaps a copied one here
 };
 
 class Source {
@@ -62,7 +63,8 @@ class Source {
     Result<void> fill_offsets(std::span<SourceTopic> topics);
     // For each partition, where the records from that time on begin.
     Result<std::vector<std::uint64_t>> offsets_at(const SourceTopic& topic, std::uint64_t unix_ms);
-    Result<std::vector<SourceGroup>> list_groups();
+    // A listing can miss a group whose coordinator is moving, so the known ones are asked for by name. They may have no offsets.
+    Result<std::vector<SourceGroup>> list_groups(const std::vector<std::string>& known = {});
     // 0 also if it may not be asked.
     std::size_t count_acls();
 
@@ -72,7 +74,7 @@ class Source {
     Result<void> reconnect();
     using AdminCall = std::function<void(rd_kafka_AdminOptions_t*, rd_kafka_queue_t*)>;
     Result<Owned<rd_kafka_event_t>> ask(std::string_view doing, const AdminCall& call);
-    Result<std::vector<SourceGroup>> read_groups();
+    Result<std::vector<SourceGroup>> read_groups(const std::vector<std::string>& known);
     // By name, and without their offsets.
     Result<std::map<std::string, SourceGroup>> describe_groups();
     Result<void> fill_group_offsets(std::span<SourceGroup> groups);

@@ -248,7 +248,7 @@ Result<ByteVector> FetchEncoder::repack(const BatchView& batch, std::uint64_t fi
     ByteVector repacked;
     if (MORTAR_TRY(rewrite_batch(yielder, call_.node.codecs, batch, rewrite, repacked)))
         return repacked;
-    return make_error(ErrorCode::INTERNAL, "a batch exceeds 32 MiB when it is compressed again");
+    return make_error(OVERSIZED_MESSAGE, "a batch exceeds 32 MiB when it is compressed again");
 }
 
 Result<void> FetchEncoder::add_messages(FetchOutput& output, std::span<const Record> records) {

@@ -227,7 +227,8 @@ class Fetch {
         const Result<void> added = encoder_.add_next(term(), source, source.visible,
                                                      std::max(wanted, FETCH_READ_BYTES_MIN));
         if (!added.ok()) {
-            source.code = partition_code(added.error());
+            source.code = added.is(OVERSIZED_MESSAGE) ? Code::MESSAGE_TOO_LARGE
+                                                      : partition_code(added.error());
         } else if (source.is_full && encoder_.bytes() == 0) {
             resume_at_ = deadline_after(env_.clock, FETCH_MEMORY_PAUSE);
         } else if (source.is_full && source.bytes == 0) {

@@ -3,6 +3,7 @@
 
 import contextlib
 import gzip
+import random
 import sys
 import time
 from pathlib import Path
@@ -118,6 +119,17 @@ class Batches(KafkaCase):
             self.assertLessEqual(sum(len(each["records"]) for each in partitions), 8 * MIB)
             served |= {each["index"] for each in partitions if each["records"][CHECKSUM_AT:] == records[CHECKSUM_AT:]}
         self.assertEqual(served, set(range(16)))
+
+
+class Repacking(KafkaCase):
+    def test_a_batch_that_outgrows_the_limit_is_refused(self):
+        self.start().create_topic("t")
+        value = self.root / "value"
+        value.write_bytes(random.randbytes(MIB // 16) * 16 * 33)  # it repeats beyond gzip's window
+        self.kcat("-P", "-t", "t", "-Xcompression.codec=zstd", f"-Xmessage.max.bytes={40 * MIB}", value)
+        with contextlib.closing(Connection(int(self.cluster.bootstrap.split(":")[1]), set())) as client:
+            for version, error in (9, "MESSAGE_TOO_LARGE"), (10, "NONE"):
+                self.assertEqual(only_partition(client.call("Fetch", version, topics=one("t", 0, offset=0)))["error"], error)
 
 
 class Gaps(KafkaCase):

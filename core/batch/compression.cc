@@ -8,6 +8,7 @@
 #include <zstd.h>
 
 #include <algorithm>
+#include <bit>
 
 #include "core/base/work.h"
 
@@ -63,7 +64,7 @@ class GzipCompressor final : public Compressor {
 class SnappyCompressor final : public Compressor {
     std::size_t reset(std::optional<int>, ByteVector& output) override {
         ByteWriter(output).bytes(as_byte_span(SNAPPY_STREAM_HEAD));
-        return 32U << 10;
+        return window_bytes_ > 0 ? 64U << 10 : 32U << 10;
     }
 
     void compress(ByteSpan block, bool, ByteVector& output) override {
@@ -94,11 +95,14 @@ class Lz4Compressor final : public Compressor {
         }
         preferences_.compressionLevel = wanted;
         preferences_.frameInfo.blockMode = LZ4F_blockIndependent;
+        // The thorough compressor would hold the event loop for too long.
+        const bool has_large_blocks = window_bytes_ > 0 && wanted == 0;
+        preferences_.frameInfo.blockSizeID = has_large_blocks ? LZ4F_max4MB : LZ4F_default;
         preferences_.autoFlush = 1;
         append_output(output, LZ4F_HEADER_SIZE_MAX, [this](std::byte* at, std::size_t room) {
             return LZ4F_compressBegin(context_, at, room, &preferences_);
         });
-        return 64U << 10;
+        return has_large_blocks ? 4U << 20 : 64U << 10;
     }
 
     void compress(ByteSpan block, bool is_last, ByteVector& output) override {
@@ -133,6 +137,11 @@ class ZstdCompressor final : public Compressor {
         ZSTD_CCtx_reset(context_, ZSTD_reset_session_and_parameters);
         ZSTD_CCtx_setParameter(context_, ZSTD_c_compressionLevel, wanted);
         ZSTD_CCtx_setParameter(context_, ZSTD_c_windowLog, WINDOW_LOG);
+        if (window_bytes_ > std::size_t{1} << WINDOW_LOG) {
+            ZSTD_CCtx_setParameter(context_, ZSTD_c_windowLog,
+                                   std::countr_zero(std::bit_ceil(window_bytes_)));
+            ZSTD_CCtx_setParameter(context_, ZSTD_c_enableLongDistanceMatching, 1);
+        }
         if (wanted >= LARGE_LEVEL_MIN) {
             ZSTD_CCtx_setParameter(context_, ZSTD_c_hashLog, WINDOW_LOG);
             ZSTD_CCtx_setParameter(context_, ZSTD_c_chainLog, WINDOW_LOG);
@@ -173,7 +182,8 @@ std::size_t Compressor::memory_for(Compression codec) {
     return codec == Compression::ZSTD ? 12U << 20 : 512U << 10;
 }
 
-void Compressor::start(std::optional<int> level, ByteVector& output) {
+void Compressor::start(std::optional<int> level, ByteVector& output, std::size_t window_bytes) {
+    window_bytes_ = std::min(window_bytes, WINDOW_BYTES_MAX);
     output_ = &output;
     block_.clear();
     block_bytes_ = reset(level, output);

@@ -66,7 +66,8 @@ class Compressor {
     virtual ~Compressor() = default;
 
     // It appends to `output`. The level is one that Kafka allows for the codec, or else its default.
-    void start(std::optional<int> level, ByteVector& output);
+    // With window_bytes it finds repeats about so far apart, as far as the codec can, and may take so much more than memory_for.
+    void start(std::optional<int> level, ByteVector& output, std::size_t window_bytes = 0);
     Result<void> write(Yielder& yielder, ByteSpan bytes);
     void finish();
 
@@ -74,6 +75,8 @@ class Compressor {
     // Returns how many bytes to compress at a time.
     virtual std::size_t reset(std::optional<int> level, ByteVector& output) = 0;
     virtual void compress(ByteSpan block, bool is_last, ByteVector& output) = 0;
+
+    std::size_t window_bytes_ = 0;
 
   private:
     ByteVector* output_ = nullptr;

@@ -21,7 +21,7 @@ class BatchRewriter {
         into_.resize(start_ + STORED_HEAD_BYTES);
         if (head_.compression != Compression::NONE) {
             compressor_ = pool_.take_compressor(head_.compression);
-            compressor_->start(rewrite_.level, into_);
+            compressor_->start(rewrite_.level, into_, rewrite_.window_bytes);
         }
         while (MORTAR_TRY(cursor_.next(yielder))) {
             if (cursor_.offset_delta() < rewrite_.first_offset_delta) continue;
@@ -33,7 +33,9 @@ class BatchRewriter {
         }
         if (compressor_ != nullptr) {
             compressor_->finish();
-            pool_.give_back(head_.compression, std::move(compressor_));
+            // The pool would keep a large window for good.
+            if (rewrite_.window_bytes == 0)
+                pool_.give_back(head_.compression, std::move(compressor_));
         }
         seal_batch(MutableByteSpan(into_).subspan(start_), head_);
         return fits();

@@ -14,6 +14,7 @@ struct Rewrite {
     std::size_t bytes_max = SIZE_MAX;  // of the result
     // If given, whether each message stays. The batch then ends with the last one that does.
     const std::vector<bool>* kept = nullptr;
+    std::size_t window_bytes = 0;  // as for Compressor::start
 };
 
 // The output can pass bytes_max by so much before that is noticed.

@@ -77,7 +77,9 @@ Result<void> RecordFilter::encode_kept(Yielder& yielder, const kafka::BatchView&
     kafka::Rewrite rewrite{
         .compression = view.compression, .bytes_max = RECORD_VALUE_BYTES_MAX, .kept = &kept.flags};
     if (MORTAR_TRY(kafka::rewrite_batch(yielder, codecs_, view, rewrite, value_))) return {};
-    // The producer compressed better than the default level does.
+    // The producer compressed better: with a larger window, or else at a higher level.
+    rewrite.window_bytes = kafka::Decompressor::memory_for(view.compression, view.messages);
+    if (MORTAR_TRY(kafka::rewrite_batch(yielder, codecs_, view, rewrite, value_))) return {};
     rewrite.level = THOROUGH_LEVELS[static_cast<std::size_t>(view.compression)];
     if (MORTAR_TRY(kafka::rewrite_batch(yielder, codecs_, view, rewrite, value_))) return {};
     return make_error(ErrorCode::LIMIT_REACHED, "what is left of the batch at sequence " +

@@ -137,6 +137,40 @@ TEST(RecordFilter, ends_a_batch_at_its_last_survivor_and_keeps_the_latest_time) 
     EXPECT_EQ(latest_event_time_of(left), 30U);
 }
 
+TEST(RecordFilter, fits_a_batch_that_needs_the_window_of_its_producer) {
+    constexpr std::uint64_t COUNT = 20;
+    using kafka::Compression;
+    for (const auto& [codec, period] :
+         {std::pair{Compression::ZSTD, 1'500'000U}, std::pair{Compression::LZ4, 50'000U}}) {
+        ByteVector value;
+        for (std::uint32_t i = 0; i < 1'500'000; i += 4)
+            ByteWriter(value).u32(siphash128({i % period, 0, 0, 0}, {})[0]);
+        ByteVector sent;
+        kafka::BatchWriter writer(sent, 0);
+        KeptMessages kept;
+        for (std::uint64_t sequence = 1; sequence <= COUNT; ++sequence) {
+            writer.add({0, ByteSpan(), value}, SIZE_MAX);
+            kept.add(Sequence(sequence), sequence > 1);
+        }
+        writer.finish();
+        ByteVector stored;
+        Yielder yielder;
+        kafka::CodecPool codecs;
+        const kafka::BatchView plain = *kafka::view_batch(*kafka::unwrap_batch(sent));
+        kafka::Rewrite rewrite{
+            .compression = codec, .bytes_max = RECORD_VALUE_BYTES_MAX, .kept = &kept.flags};
+        ASSERT_FALSE(*kafka::rewrite_batch(yielder, codecs, plain, rewrite, stored));
+        rewrite.kept = nullptr;
+        rewrite.window_bytes = 2U << 20;
+        ASSERT_TRUE(*kafka::rewrite_batch(yielder, codecs, plain, rewrite, stored));
+        RecordFilter filter(codecs);
+        const auto left =
+            filter.filter(yielder, record_at(1, RecordKind::KAFKA_BATCH, {}, stored, COUNT), kept);
+        ASSERT_TRUE(left.ok());
+        EXPECT_EQ(scanned(left->front()).size(), COUNT - 1);
+    }
+}
+
 TEST(KeyMap, fills_its_budget_and_then_takes_only_known_keys) {
     const auto key = [](std::uint64_t number) {
         return siphash128(SECRET, as_byte_span(std::to_string(number)));

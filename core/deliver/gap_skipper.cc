@@ -2,9 +2,21 @@
 
 #include <utility>
 
+#include "core/batch/expansion.h"
 #include "core/fiber/deadline.h"
 
 namespace mortar {
+namespace {
+
+// Whether each sequence of the record there has a message. It decompresses nothing.
+Result<bool> is_dense_at(Fiber& fiber, StoredReader& reader, PartitionKey key, Sequence sequence) {
+    const StoredRecords read =
+        MORTAR_TRY(reader.read(fiber, key, sequence, sequence, 1, {.count_max = 1}));
+    const Result<std::uint64_t> count = message_count_of(read.records.front());
+    return count.ok() && *count == read.records.front().span;
+}
+
+}  // namespace
 
 void GapSkipper::on_released(const GroupProgress& group, PartitionIndex partition) {
     if (!unreached_end(group, partition)) return;
@@ -44,10 +56,14 @@ void GapSkipper::run(Fiber& fiber) {
 Result<void> GapSkipper::skip_gaps(Fiber& fiber, const GroupProgress& group,
                                    PartitionIndex partition) {
     GroupPartition& progress = group.partition(partition);
+    const PartitionKey key{group.topic_id(), partition};
+    if (!unreached_end(group, partition)) return {};
+    if (MORTAR_TRY(is_dense_at(fiber, messages_.stored(), key, progress.book().next_first())))
+        return {};
     while (const std::optional<Sequence> end = unreached_end(group, partition)) {
         const Sequence from = progress.book().next_first();
-        const Messages found = MORTAR_TRY(
-            messages_.read(fiber, {group.topic_id(), partition}, from, *end, 1, {.count_max = 1}));
+        const Messages found =
+            MORTAR_TRY(messages_.read(fiber, key, from, *end, 1, {.count_max = 1}));
         progress.skip(from, found.gap_end());
         if (!found.is_gap()) break;
         env_.scheduler.yield(fiber);
@@ -62,7 +78,7 @@ std::optional<Sequence> GapSkipper::unreached_end(const GroupProgress& group,
     const Partition* log = partitions_.find({group.topic_id(), partition});
     const Sequence from = progress.book().next_first();
     if (log == nullptr || log->is_quarantined() || from > log->stable_seq() ||
-        !messages_.stored().may_have_gaps(log->key(), from))
+        !messages_.stored().may_have_gaps())
         return std::nullopt;
     return log->stable_seq();
 }

@@ -47,15 +47,6 @@ const Partition* StoredReader::companion_at(PartitionKey key, Sequence sequence)
     return place.pass == NOT_COMPACTED ? nullptr : partitions_.find(place.log);
 }
 
-bool StoredReader::may_have_gaps(PartitionKey key, Sequence from) const {
-    const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
-    const Partition* partition = partitions_.find(key);
-    if (topic == nullptr || partition == nullptr) return false;
-    return from <= topic->compaction.log_through(key.partition.value) ||
-           from <= partition->transactions().last_marker() || topic->cleanup.is_mirror ||
-           topic->settings.contains(SETTING_MIRROR_PROMOTED);
-}
-
 Result<RecordBatch> StoredReader::read_log(Fiber& fiber, PartitionKey key,
                                            const WantedRecords& wanted, Visibility visibility) {
     const Sequence through = wanted.from.plus(

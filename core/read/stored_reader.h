@@ -44,8 +44,8 @@ class StoredReader {
     }
     // Null unless the sequence is compacted and this node has that log.
     const Partition* companion_at(PartitionKey key, Sequence sequence) const;
-    // Only compaction, transactions and imports leave gaps.
-    bool may_have_gaps(PartitionKey key, Sequence from) const;
+    // In this storage format.
+    bool may_have_gaps() const { return metadata_.catalog().features().stored_batches; }
     const CompanionReader& companions() const { return companions_; }
 
   private:

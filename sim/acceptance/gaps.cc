@@ -5,7 +5,6 @@
 #include <array>
 #include <set>
 
-#include "core/wire/import_ops.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/gap_archive.h"
 #include "sim/acceptance/test_client.h"
@@ -84,20 +83,9 @@ class GapTest {
         return ledger;
     }
 
-    // Only an import stores gaps in a log, so a broker looks for them in no other topic.
-    Result<void> create_imported_topic() {
-        const auto send = [this](const wire::ImportRequest& request) {
-            return client_.send(client::encoded(request));
-        };
-        const ByteVector state = MORTAR_TRY(send(wire::DeclareMirror{NAME, {}, "source", 1}));
-        key_.topic_id = MORTAR_TRY(wire::decode_mirror_state(state)).topic_id;
-        MORTAR_TRY(send(wire::PromoteMirror{key_.topic_id, {0}}));
-        return {};
-    }
-
     // The archive keeps the real dead letter of message 2.
     Result<void> restore() {
-        MORTAR_TRY(create_imported_topic());
+        key_ = MORTAR_TRY(client_.create_topic(NAME));
         MORTAR_TRY(client_.publish(key_, 2));
         MORTAR_TRY(client_.consume(NAME, "interrupted", "ar"));
         MORTAR_TRY(cluster_.step_until("a dead letter is written",

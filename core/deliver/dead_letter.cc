@@ -90,7 +90,7 @@ Result<DeadLetterWriter::Fate> DeadLetterWriter::write(Fiber& fiber, const Death
     if (is_twin(death.source)) return Fate::PARKED;  // contract L3
     const PartitionKey twin_key = twin_of(death.source);
     // A log that is opened again in between may have lost what was found in it, or appended to it.
-    const PartitionLog* log = &MORTAR_TRY(find_served(twin_key))->log();
+    std::shared_ptr<const PartitionLog> log = MORTAR_TRY(find_served(twin_key))->shared_log();
     Sequence sequence;
     if (which == Try::LOOK_FOR_IT) {
         sequence = MORTAR_TRY(find_letter(fiber, death, twin_next_sequence));
@@ -100,7 +100,7 @@ Result<DeadLetterWriter::Fate> DeadLetterWriter::write(Fiber& fiber, const Death
         const Letter letter = MORTAR_TRY(make_letter(fiber, death));
         if (letter.has_vanished) return Fate::VANISHED;
         if (letter.value.empty()) return Fate::PARKED;
-        log = &MORTAR_TRY(find_served(twin_key))->log();
+        log = MORTAR_TRY(find_served(twin_key))->shared_log();
         sequence = MORTAR_TRY(append(twin_key, letter));
     }
     MORTAR_TRY(wait_committed(fiber, twin_key, *log, sequence));

@@ -41,7 +41,8 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const wire::De
                                      group.ownership[state.partition.value].owner});
     }
     for (const auto& [partition, sequence] : request.messages) {
-        if (partition.value >= partitions.size()) return make_error(ErrorCode::UNKNOWN_PARTITION);
+        if (partition.value >= result.partitions.size())
+            return make_error(ErrorCode::UNKNOWN_PARTITION);
         const DeliveryBook& book = store_.find(group.group_id)->partition(partition).book();
         result.are_settled.push_back(book.settled().contains(sequence));
     }

@@ -35,6 +35,7 @@ class Runner:
     disk_bytes_max: int
     readers: list[str]
     read_seconds: float
+    read_shapes: list[str]
     topic_count: int = 0
 
     def probe_disk(self) -> Figures:
@@ -136,16 +137,18 @@ class Runner:
                 figures["stored_bytes"] = topic.stored_bytes() / topic.count
             if written_before is not None and written_after is not None:
                 figures["disk_ratio"] = (written_after - written_before) / (NODES * report["acknowledged"] * case.shape.size)
-        for reader in self.readers if case.shape.is_read_back else ():
-            figures |= {f"{reader}.{key}": value for key, value in self.read_back(topic, reader).items()}
+        if case.shape.is_read_back:
+            is_long = case.shape.name in self.read_shapes
+            for reader in self.readers if is_long else self.readers[:1]:
+                figures |= {f"{reader}.{key}": value for key, value in self.read_back(topic, reader, is_long).items()}
         topic.release()
         return figures
 
-    def read_back(self, topic: "Topic", reader: str) -> Figures:
-        """Reads the topic again and again. MortarMQ writes past the page cache, so its files are evicted each time."""
+    def read_back(self, topic: "Topic", reader: str, is_long: bool) -> Figures:
+        """Reads the topic once, or again and again. MortarMQ writes past the page cache, so its files are evicted each time."""
         def read_for(read_all: Callable[[], None], seconds: float, uncached: list[Path]) -> list[float]:
             times: list[float] = []
-            while sum(times) < seconds:
+            while not times or sum(times) < seconds:
                 counters.evict(uncached)
                 start = time.monotonic()
                 read_all()
@@ -155,9 +158,10 @@ class Runner:
         client: JavaTools | Kcat = topic.java_tools() if reader == "java" else Kcat(topic.cluster, topic.name, topic.case.shape)
         files = topic.files() if topic.peer.protocol == "mortarmq" else []
         with client.reader(topic.count) as read_all:
-            read_for(read_all, self.warm_up_seconds * (JVM_WARM_UP_FACTOR if reader == "java" else 1), [])
+            if is_long:
+                read_for(read_all, self.warm_up_seconds * (JVM_WARM_UP_FACTOR if reader == "java" else 1), [])
             meter, loopback_before = Meter(topic.cluster), counters.loopback_bytes()
-            times = read_for(read_all, self.read_seconds, files)
+            times = read_for(read_all, self.read_seconds if is_long else 0, files)
             messages = topic.count * len(times)
             return meter.figures(messages) | {"per_second": round(messages / sum(times)), "seconds": sum(times),
                                               "fetched_bytes": (counters.loopback_bytes() - loopback_before) / messages}

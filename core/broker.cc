@@ -310,8 +310,9 @@ void Broker::build_maintenance() {
     monitor.has_peers = is_cluster();
     monitor.reserve_bytes = options_.reserve_bytes;
     monitor.has_journal = [&storage] { return storage.journal().is_enabled(); };
-    monitor.has_failed_log = [&storage, &disk = parts_->bad_block_disk] {
-        if (disk.has_failed_read()) return true;
+    monitor.has_failed_log = [&storage, &disk = parts_->bad_block_disk,
+                              &converter = *parts_->converter] {
+        if (disk.has_failed_read() || converter.prevents_leading()) return true;
         return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
                storage.journal().is_broken() || storage.keeper()->keeps_failing();
     };

@@ -48,6 +48,11 @@ Result<void> FormatConverter::await_format(Fiber& fiber, PartitionKey log, ByteS
     return {};
 }
 
+bool FormatConverter::prevents_leading() const {
+    return is_failing_ && format_ < FORMAT_OF_SPANS &&
+           metadata_.catalog().features().stored_batches;
+}
+
 Result<void> FormatConverter::convert(Fiber& fiber, std::uint16_t format) {
     const Mutex::Guard guard = MORTAR_TRY(converting_.lock(fiber));
     if (format_ >= format) return {};

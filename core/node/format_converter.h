@@ -29,6 +29,8 @@ class FormatConverter {
     Result<void> await_format(Fiber& fiber, PartitionKey log, ByteSpan records);
     // For a leader that is about to propose the mutation, or to serve.
     Result<void> convert(Fiber& fiber, std::uint16_t format);
+    // The cluster stores batches and the conversion for that fails, so this node could not serve as the leader.
+    bool prevents_leading() const;
 
   private:
     Env& env_;

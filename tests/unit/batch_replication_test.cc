@@ -196,5 +196,20 @@ TEST_F(BatchUpgrade, has_a_new_leader_convert_its_directory_before_it_serves) {
     });
 }
 
+TEST_F(BatchUpgrade, passes_over_a_preferred_leader_that_cannot_convert) {
+    run(1, [&] {
+        publish_batch("plain", 10);
+        elect_again();
+        fail_conversion(0);
+        manage("", wire::ManageAction::RAISE_FORMAT);
+        pause(seconds(45));
+        ASSERT_TRUE(serves(1) || serves(2));
+        elect_again();
+        ASSERT_TRUE(serves(1) || serves(2));
+        nodes[0]->disk().faults().fails = nullptr;
+        expect_node_0_to_serve_all();
+    });
+}
+
 }  // namespace
 }  // namespace mortar::batch_replication_test

@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Catch-up, trims and repairs of logs with batches and gaps, on three brokers. usage: batch_faults_test.py BIN [TEST...]"""
+
+import contextlib
+import json
+import random
+import shutil
+import signal
+import sys
+from pathlib import Path
+
+from kafka_case import BIN, KafkaCase, main
+
+sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
+from batches import batch
+from connection import Connection
+from gap_data import LAYOUTS, restore_with_gaps, sequences_of
+from log_requests import one, only_partition
+from slow_cluster import SlowCluster
+
+
+class FaultCase(KafkaCase):
+    def start(self, count=3, **settings):
+        self.cluster = self.enterContext(SlowCluster(BIN, self.root / "cluster", count, segment_max_bytes=1 << 20, **settings)).start()
+        self.nodes, self.lines, self.random = self.cluster.nodes, [], random.Random(1)
+        self.cluster.cli("topics", "create", "t", "--partitions", 1)
+        return sorted(self.nodes, key=lambda node: node is not self.cluster.leader())
+
+    def produce(self, count, batch_count=1000, codec="zstd"):
+        lines = [self.random.randbytes(100).hex() for _ in range(count)]
+        options = ("enable.idempotence=true", f"batch.num.messages={batch_count}", "linger.ms=200", "batch.size=15000000",
+                   "message.max.bytes=15000000")
+        self.run_program("kcat", "-b", self.cluster.leader().kafka, "-P", "-t", "t", "-z", codec, *(f"-X{each}" for each in options),
+                         given="\n".join(lines))
+        self.lines += lines
+
+    def ask(self, api, version, node=None, **partition):
+        with contextlib.closing(Connection(int((node or self.cluster.leader()).kafka.split(":")[1]), set())) as client:
+            client.socket.settimeout(self.patience_s)
+            result = only_partition(client.call(api, version, topics=one("t", **partition), timeout=self.patience_s * 1000))
+        self.assertEqual(result["error"], "NONE", result)
+
+    def stop(self, *nodes):
+        for node in nodes:
+            node.process.send_signal(signal.SIGTERM)
+            self.assertEqual(node.process.wait(), 0)
+
+    def segments(self, node):
+        return sorted(node.data.glob("topics/1/0/*.seg"))
+
+    def corrupt(self, path, share=0.5):
+        data = bytearray(path.read_bytes())
+        data[int(len(data) * share)] ^= 1
+        path.write_bytes(data)
+
+    def wait_until_level(self):
+        def is_level():
+            followers = self.cluster.leader().status().get("followers")
+            return followers and all(each["is_in_sync"] and each["lag_records"] == 0 for each in followers)
+        self.wait_until(is_level, "level nodes")
+
+    def elect(self, chosen):
+        self.wait_until_level()
+        self.cluster.kill()
+        priority = [node.number for node in sorted(self.nodes, key=lambda node: node is not chosen)]
+        for node in self.nodes:
+            node.config.write_text(json.dumps(json.loads(node.config.read_text()) | {"leader_priority": priority}))
+            node.start()
+        self.wait_until(lambda: self.cluster.leader() is chosen, "the chosen leader")
+
+    def expect_served_by(self, node, start=0):
+        self.elect(node)
+        self.produce(10)
+        read = self.read_topic("t", "-f", r"%o %s\n").splitlines()
+        self.assertTrue(read == [f"{offset} {line}" for offset, line in enumerate(self.lines)][start:], f"{len(read)} messages")
+
+
+class Faults(FaultCase):
+    def test_large_batches_among_small_ones_are_fetched_once(self):
+        leader, _, late = self.start()
+        self.stop(late)
+        for _ in range(8):
+            for _ in range(20):
+                self.ask("Produce", 8, leader, records=batch(1))
+                self.lines.append("value 0")
+            self.produce(15_000, 15_000, "none")
+        # A node fetches only the records of earlier terms.
+        self.stop(leader)
+        leader.start()
+        self.produce(1)
+        late.start()
+        self.wait_until_level()
+        fetched = sum(relay.back.carried_bytes for (source, _), relay in self.cluster.relays.items() if source is late)
+        self.assertLess(fetched / sum(map(len, self.lines)), 1.5)
+        self.expect_served_by(late)
+
+    def test_a_follower_misses_a_deletion_that_ends_inside_a_batch(self):
+        leader, _, late = self.start()
+        self.produce(1500)
+        self.wait_until_level()
+        late.kill()
+        self.produce(30_000)
+        self.ask("DeleteRecords", 1, offset=25_123)
+        self.wait_until(lambda: int(self.segments(leader)[0].stem) > 10_000, "the trim")
+        late.start()
+        self.expect_served_by(late, 25_123)
+
+    def test_each_node_has_another_corrupt_batch(self):
+        self.start()
+        self.produce(40_000)
+        self.wait_until_level()
+        self.stop(*self.nodes)
+        for index, node in enumerate(self.nodes):
+            self.corrupt(self.segments(node)[index])
+            node.start()
+        for node in self.nodes:
+            self.expect_served_by(node)
+            self.wait_until(lambda node=node: "log_repaired" in node.log.read_text(), "the repair")
+
+    def test_a_blank_node_fetches_gaps(self):
+        *_, blank = self.start()
+        restore_with_gaps(self.cluster)
+        blank.kill()
+        shutil.rmtree(blank.data)
+        blank.start()
+        self.wait_until(lambda: blank.status().get("status") == "healthy", "the rebuilt node")
+        self.elect(blank)
+        for topic, layout in LAYOUTS.items():
+            read = self.cluster.cli("consume", topic, "--from", "earliest", "--format", r"%s\n")
+            self.assertEqual(list(map(int, read.split())), sequences_of(layout))
+
+
+if __name__ == "__main__":
+    main()

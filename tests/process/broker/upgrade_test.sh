@@ -81,8 +81,8 @@ formats() {
 judge_rollback() {
     local magic version now
     while read -r magic version; do
-        # Storage format 3 has versions for a reused journal file and a truncated log, which a fixture may lack.
-        if [[ $magic == MMQ[JC] ]] && grep -qx 'identity 3' "$work/then"; then version=3; fi
+        # Storage formats 3 and 4 have versions for a reused journal file and a truncated log, which a fixture may lack.
+        if [[ $magic == MMQ[JC] ]] && grep -qx 'identity [34]' "$work/then"; then version=3; fi
         now=$(awk -v magic="$magic" '$1 == magic { print $2 }' "$work/now")
         [ "$(printf '%s\n' "$version" "${now:-0}" | sort -V | tail -n 1)" = "$version" ] ||
             fail "$magic is of version $now now, and that release reads $version"

@@ -188,8 +188,8 @@ TEST_F(BatchUpgrade, has_a_new_leader_convert_its_directory_before_it_serves) {
         pause(seconds(10));
         EXPECT_FALSE(serves(1) || serves(2));
         nodes[1]->disk().faults().fails = nodes[2]->disk().faults().fails = nullptr;
+        pause(seconds(15));
         publish_batch("connects", 1);
-        pause(seconds(10));
         publish_batch("batched", 10);
         EXPECT_TRUE(holds_batch(1, "batched"));
         EXPECT_EQ(read_values({}), expected);
@@ -199,10 +199,14 @@ TEST_F(BatchUpgrade, has_a_new_leader_convert_its_directory_before_it_serves) {
 TEST_F(BatchUpgrade, passes_over_a_preferred_leader_that_cannot_convert) {
     run(1, [&] {
         publish_batch("plain", 10);
-        elect_again();
+        fail_over();
+        pause(seconds(5));
+        outside([&] { restart(0); });
+        pause(seconds(5));
         fail_conversion(0);
         manage("", wire::ManageAction::RAISE_FORMAT);
         pause(seconds(45));
+        EXPECT_EQ(count_lines("handed over"), 0u);
         ASSERT_TRUE(serves(1) || serves(2));
         elect_again();
         ASSERT_TRUE(serves(1) || serves(2));

@@ -173,6 +173,13 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
         if (log->writes_blocks() != rewritten.layout().has_blocks()) return changed_meanwhile(key);
         MORTAR_TRY(rewritten.add(fiber, records));
     }
+    if (!part->is_at_end && rewritten.last() > part->last) {
+        return make_error(
+            ErrorCode::DIVERGENT_COMMITTED,
+            join_path(partition_folder(key), segment_file_name(part->last.next())) +
+                " begins inside a batch of the peer, so it is misnamed or from an old "
+                "copy: stop this node, move the file away and start it again");
+    }
     // A corrupt log may claim only the first sequence of its last record.
     if (rewritten.last() > through && !(part->is_at_end && through == part->last))
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "more records than asked for");

@@ -117,6 +117,21 @@ class Faults(FaultCase):
             self.expect_served_by(node)
             self.wait_until(lambda node=node: "log_repaired" in node.log.read_text(), "the repair")
 
+    def test_a_segment_that_begins_inside_a_batch_is_reported(self):
+        *_, node = self.start()
+        self.produce(30_000)
+        self.wait_until_level()
+        self.stop(node)
+        first = self.segments(node)[0]
+        stray = first.with_stem(f"{int(self.segments(node)[1].stem) - 1:020}")
+        shutil.copy(first, stray)
+        node.start()
+        self.wait_until(lambda: f"{stray.name} begins inside a batch" in node.log.read_text(), "the advice")
+        self.stop(node)
+        stray.unlink()
+        node.start()
+        self.expect_served_by(node)
+
     def test_a_blank_node_fetches_gaps(self):
         *_, blank = self.start()
         restore_with_gaps(self.cluster)

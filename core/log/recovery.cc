@@ -19,7 +19,38 @@ struct Listed {
     Sequence base_sequence;
     std::uint64_t size_bytes = 0;
     bool has_head = false;
+    std::optional<LeaderEpoch> first_epoch = {};  // only where stale segments are looked for
 };
+
+// In the block layout.
+constexpr std::size_t FIRST_RECORD_OFFSET = BLOCK_BYTES + MARK_BYTES;
+
+std::optional<LeaderEpoch> unverified_first_epoch(ByteSpan file_start) {
+    constexpr std::size_t EPOCH_FIELD_OFFSET = 48;
+    const ByteSpan record = file_start.subspan(std::min(file_start.size(), FIRST_RECORD_OFFSET));
+    if (!looks_like_record(record)) return std::nullopt;
+    return LeaderEpoch(load_be<std::uint32_t>(&record[EPOCH_FIELD_OFFSET]));
+}
+
+// Epochs never fall along a log, so a segment that begins in an earlier epoch than one before it holds truncated records.
+// A log that never returns to the later epoch is left to replication: it is diverged, and partly repaired.
+std::vector<std::size_t> find_stale_segments(const std::vector<Listed>& segments,
+                                             const LogEnd& synced) {
+    std::vector<std::size_t> stale;
+    std::size_t confirmed_count = 0;
+    LeaderEpoch latest;
+    for (std::size_t i = 0; i < segments.size(); ++i) {
+        const std::optional<LeaderEpoch> first_epoch = segments[i].first_epoch;
+        if (!first_epoch) continue;
+        if (*first_epoch < latest) stale.push_back(i);
+        if (*first_epoch >= latest ||
+            (synced.leader_epoch >= latest && synced.last >= segments[i].base_sequence))
+            confirmed_count = stale.size();
+        latest = std::max(latest, *first_epoch);
+    }
+    stale.resize(confirmed_count);
+    return stale;
+}
 
 class Recovery {
   public:
@@ -59,6 +90,7 @@ class Recovery {
             claim_known();
             return finish();
         }
+        MORTAR_TRY(set_aside_stale_segments(fiber));
         MORTAR_TRY(check_truncation_points(fiber, checkpoint.value_or(Checkpoint{})));
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
@@ -236,8 +268,7 @@ class Recovery {
         // The last segment is read next.
         if (journaled_.entry != nullptr && i + 1 == listed_.size())
             log_.segments[i]->set_file(file);
-        ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
-        head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
+        const ByteVector head = MORTAR_TRY(read_head(fiber, *file));
         log_.read_bytes += std::min<std::uint64_t>(head.size(), SEGMENT_HEAD_BYTES);
         std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
         if (layout && belongs_to_another_log(*layout, folder_, listed_[i].base_sequence)) {
@@ -245,8 +276,63 @@ class Recovery {
             layout.reset();
         }
         listed_[i].has_head = layout.has_value();
+        if (layout && layout->has_blocks()) listed_[i].first_epoch = unverified_first_epoch(head);
         // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
         log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));
+        return {};
+    }
+
+    bool may_have_stale_segments() const {
+        return listed_.size() > 1 && journaled_.is_replicated && journaled_.writes_blocks &&
+               journaled_.entry != nullptr && journaled_.entry->was_truncated();
+    }
+
+    // If segments may be stale, the same read takes the fixed part of the first record.
+    Result<ByteVector> read_head(Fiber& fiber, File& file) const {
+        ByteVector head(may_have_stale_segments() ? FIRST_RECORD_OFFSET + RECORD_FIXED_BYTES
+                                                  : BLOCK_SEGMENT_HEAD_BYTES);
+        Result<std::size_t> count = file.read_at(fiber, 0, head);
+        // An unreadable record must not keep the log from opening.
+        if (count.is(ErrorCode::IO_ERROR) && head.size() > BLOCK_SEGMENT_HEAD_BYTES) {
+            head.resize(BLOCK_SEGMENT_HEAD_BYTES);
+            count = file.read_at(fiber, 0, head);
+        }
+        if (!count.ok()) return count.error();
+        head.resize(*count);
+        return head;
+    }
+
+    // J3: a segment that a truncation removed is back, and its name hides the records that replaced it. Without it the log is
+    // intact, or has lost the segment of that name. Trims and the log's removal delete the renamed file.
+    Result<void> set_aside_stale_segments(Fiber& fiber) {
+        if (find_stale_segments(listed_, replay_.stored()).empty()) return {};
+        MORTAR_TRY(verify_first_epochs(fiber));
+        std::vector<std::size_t> stale = find_stale_segments(listed_, replay_.stored());
+        std::ranges::reverse(stale);
+        for (const std::size_t i : stale) {
+            const std::string file_name = segment_file_name(listed_[i].base_sequence);
+            const std::string new_name = file_name + std::string(TMP_SUFFIX);
+            env_.log.warn("stale_segment_set_aside",
+                          {{"path", join_path(folder_, file_name)},
+                           {"renamed_to", new_name},
+                           {"reason", "it is from an old copy and holds truncated records"}});
+            MORTAR_TRY(publish_file(fiber, env_.disk, folder_, file_name, new_name));
+            listed_.erase(listed_.begin() + static_cast<std::ptrdiff_t>(i));
+            log_.segments.erase(log_.segments.begin() + static_cast<std::ptrdiff_t>(i));
+            had_stale_segments_ = true;
+        }
+        return {};
+    }
+
+    Result<void> verify_first_epochs(Fiber& fiber) {
+        for (std::size_t i = 0; i < listed_.size(); ++i) {
+            if (!listed_[i].first_epoch) continue;
+            RecordScan scan = MORTAR_TRY(log_.segments[i]->scan(fiber));
+            const auto found = MORTAR_TRY(scan.next(fiber, listed_[i].base_sequence));
+            listed_[i].first_epoch.reset();
+            if (found) listed_[i].first_epoch = found->record.leader_epoch;
+            log_.segments[i]->close_file();
+        }
         return {};
     }
 
@@ -326,6 +412,8 @@ class Recovery {
         }
         segment_ = 0;
         place_ = SEGMENT_HEAD_BYTES;
+        // The old copy may have overwritten other segments.
+        if (had_stale_segments_) return {};
         if (!checkpoint || checkpoint->next_sequence <= next_) return {};
         const Sequence last_durable(checkpoint->next_sequence.value - 1);
         const std::size_t holder = segment_of(last_durable);
@@ -594,6 +682,7 @@ class Recovery {
     Sequence batch_first_{1};  // of the last batch walked, or where the walk began
     std::uint64_t batch_place_ = 0;
     std::optional<RecordScan::EndMark> end_mark_;  // of the last segment
+    bool had_stale_segments_ = false;
     bool finished_ = false;
     bool has_remains_ = false;  // behind the last record stands something other than a clean end
 };

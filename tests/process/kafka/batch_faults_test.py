@@ -145,5 +145,54 @@ class Faults(FaultCase):
             self.assertEqual(list(map(int, read.split())), sequences_of(layout))
 
 
+class OldFiles(FaultCase):
+    """A deposed leader truncates its log, and then its earlier files are copied over the current ones."""
+
+    def copy_old_files_back(self, later_count):
+        """Returns the stopped node and the segment that holds only truncated records."""
+        node, *others = self.start()
+        self.produce(4000, codec="none")
+        self.wait_until_level()
+        producer = self.background("producer", "kcat", "-b", node.kafka, "-P", "-t", "t", "-Xbatch.num.messages=100")
+        for other in others:
+            other.process.send_signal(signal.SIGSTOP)
+        # The first batch fits into the current segment, and a later one begins the next.
+        producer.process.stdin.write((b"lost" * 250 + b"\n") * 400)
+        producer.process.stdin.close()
+        self.wait_until(lambda: any(b"lostlost" in path.read_bytes() for path in self.segments(node)[1:]), "an uncommitted segment")
+        producer.kill()
+        self.cluster.kill()
+        _, stale = self.segments(node)
+        self.assertGreater(int(stale.stem), 4001)
+        old = shutil.copytree(stale.parent, self.root / "old")
+        for other in others:
+            other.start()
+        self.produce(later_count, 910)
+        node.start()
+        self.wait_until_level()
+        self.stop(node)
+        self.assertFalse(stale.exists())
+        shutil.copytree(old, stale.parent, dirs_exist_ok=True)
+        return node, stale
+
+    def expect_set_aside(self, node, stale, event="stale_segment_set_aside"):
+        node.start()
+        self.wait_until(lambda: event in node.log.read_text(), event)
+        self.expect_served_by(node)
+        self.assertEqual(node.log.read_text().count("stale_segment_set_aside"), 1)
+        self.assertIn(b"lostlost", stale.with_suffix(".seg.tmp").read_bytes())
+
+    def test_a_stale_segment_lies_below_the_checkpoint(self):
+        self.expect_set_aside(*self.copy_old_files_back(20_000))
+
+    def test_a_stale_segment_is_the_last(self):
+        self.expect_set_aside(*self.copy_old_files_back(910))
+
+    def test_a_segment_is_lost_too(self):
+        node, stale = self.copy_old_files_back(40_000)
+        self.segments(node)[3].unlink()
+        self.expect_set_aside(node, stale, "log_repaired")
+
+
 if __name__ == "__main__":
     main()

@@ -2,7 +2,7 @@
 // Shape:     a producer's batch goes out as it is stored, unless the client may not or cannot read it. Its messages are then
 //            encoded without compression, as are native ones. A gap at the end becomes a control batch, so that clients get there.
 // Owns:      a charge on the outboxes' budget for the batches.
-// Errors:    those of TopicReader. The output is then void.
+// Errors:    those of TopicReader; OVERSIZED_MESSAGE if a batch exceeds 32 MiB when compressed again. The output is then void.
 // Suspends:  add_next.
 // Invariant: only the first message of a response may exceed the client's limits, or its batch if it is too large to unpack.
 //            A partition's batches all come from one pass of compaction or from its own log, so no marker or tombstone is missing

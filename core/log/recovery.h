@@ -1,4 +1,4 @@
-// recovery: what a log holds, found by reading it from the checkpoint on.
+// recovery: what a log holds, found by reading it from the checkpoint on, or whole after it has renamed a segment from an old copy.
 // Shape:    Known durable is what the checkpoint covers, and every record before the first one of a batch or of a segment: a
 //           batch is written, and a segment made, only after the sync of all before it. Where the walk meets no valid record
 //           with the next sequence, the log ends (nothing but zeros follows), or its tail is torn (the rest of a last batch

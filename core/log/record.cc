@@ -126,6 +126,11 @@ std::uint64_t unverified_span(ByteSpan bytes) {
     return std::max<std::uint64_t>(load_be<std::uint64_t>(&bytes[RECORD_FIXED_BYTES]), 1);
 }
 
+std::optional<LeaderEpoch> unverified_leader_epoch(ByteSpan bytes) {
+    if (!looks_like_record(bytes)) return std::nullopt;
+    return LeaderEpoch(FixedPart(bytes).leader_epoch);
+}
+
 Result<Record> parse_record(ByteSpan bytes) {
     Result<Record> record = parse_unverified_record(bytes);
     if (!record.ok()) return record;

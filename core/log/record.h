@@ -10,6 +10,8 @@
 // Source: contract 7 (record), P5 (key and value limits), L1 (room for the envelope head).
 #pragma once
 
+#include <optional>
+
 #include "core/base/bytes.h"
 #include "core/base/result.h"
 
@@ -84,5 +86,7 @@ Result<Record> parse_unverified_record(ByteSpan bytes);
 bool looks_like_record(ByteSpan bytes);
 // The span that the start of a corrupt record states, or else 1. Only the sequence of the next record can confirm it.
 std::uint64_t unverified_span(ByteSpan bytes);
+// The epoch in the fixed part, if that looks like a record's.
+std::optional<LeaderEpoch> unverified_leader_epoch(ByteSpan bytes);
 
 }  // namespace mortar

@@ -9,6 +9,7 @@
 #include "core/log/log_directory.h"
 #include "core/log/log_start.h"
 #include "core/log/segment_owner.h"
+#include "core/log/stale_segments.h"
 #include "core/log/truncation_points.h"
 #include "core/log/whole_file.h"
 
@@ -19,38 +20,7 @@ struct Listed {
     Sequence base_sequence;
     std::uint64_t size_bytes = 0;
     bool has_head = false;
-    std::optional<LeaderEpoch> first_epoch = {};  // only where stale segments are looked for
 };
-
-// In the block layout.
-constexpr std::size_t FIRST_RECORD_OFFSET = BLOCK_BYTES + MARK_BYTES;
-
-std::optional<LeaderEpoch> unverified_first_epoch(ByteSpan file_start) {
-    constexpr std::size_t EPOCH_FIELD_OFFSET = 48;
-    const ByteSpan record = file_start.subspan(std::min(file_start.size(), FIRST_RECORD_OFFSET));
-    if (!looks_like_record(record)) return std::nullopt;
-    return LeaderEpoch(load_be<std::uint32_t>(&record[EPOCH_FIELD_OFFSET]));
-}
-
-// Epochs never fall along a log, so a segment that begins in an earlier epoch than one before it holds truncated records.
-// A log that never returns to the later epoch is left to replication: it is diverged, and partly repaired.
-std::vector<std::size_t> find_stale_segments(const std::vector<Listed>& segments,
-                                             const LogEnd& synced) {
-    std::vector<std::size_t> stale;
-    std::size_t confirmed_count = 0;
-    LeaderEpoch latest;
-    for (std::size_t i = 0; i < segments.size(); ++i) {
-        const std::optional<LeaderEpoch> first_epoch = segments[i].first_epoch;
-        if (!first_epoch) continue;
-        if (*first_epoch < latest) stale.push_back(i);
-        if (*first_epoch >= latest ||
-            (synced.leader_epoch >= latest && synced.last >= segments[i].base_sequence))
-            confirmed_count = stale.size();
-        latest = std::max(latest, *first_epoch);
-    }
-    stale.resize(confirmed_count);
-    return stale;
-}
 
 class Recovery {
   public:
@@ -90,7 +60,7 @@ class Recovery {
             claim_known();
             return finish();
         }
-        MORTAR_TRY(set_aside_stale_segments(fiber));
+        MORTAR_TRY(set_aside_stale_segments(fiber, checkpoint));
         MORTAR_TRY(check_truncation_points(fiber, checkpoint.value_or(Checkpoint{})));
         MORTAR_TRY(find_start(fiber, checkpoint));
         while (!log_.faulty_from && !finished_)
@@ -276,7 +246,7 @@ class Recovery {
             layout.reset();
         }
         listed_[i].has_head = layout.has_value();
-        if (layout && layout->has_blocks()) listed_[i].first_epoch = unverified_first_epoch(head);
+        if (layout && layout->has_blocks()) stale_.note_file_start(i, head);
         // Another file's records may stand in the place of a lost head, so in format 3 only marks are believed then.
         log_.segments[i]->set_layout(layout.value_or(new_layout(listed_[i].base_sequence)));
         return {};
@@ -289,7 +259,7 @@ class Recovery {
 
     // If segments may be stale, the same read takes the fixed part of the first record.
     Result<ByteVector> read_head(Fiber& fiber, File& file) const {
-        ByteVector head(may_have_stale_segments() ? FIRST_RECORD_OFFSET + RECORD_FIXED_BYTES
+        ByteVector head(may_have_stale_segments() ? StaleSegments::FILE_START_BYTES
                                                   : BLOCK_SEGMENT_HEAD_BYTES);
         Result<std::size_t> count = file.read_at(fiber, 0, head);
         // An unreadable record must not keep the log from opening.
@@ -302,36 +272,12 @@ class Recovery {
         return head;
     }
 
-    // J3: a segment that a truncation removed is back, and its name hides the records that replaced it. Without it the log is
-    // intact, or has lost the segment of that name. Trims and the log's removal delete the renamed file.
-    Result<void> set_aside_stale_segments(Fiber& fiber) {
-        if (find_stale_segments(listed_, replay_.stored()).empty()) return {};
-        MORTAR_TRY(verify_first_epochs(fiber));
-        std::vector<std::size_t> stale = find_stale_segments(listed_, replay_.stored());
-        std::ranges::reverse(stale);
-        for (const std::size_t i : stale) {
-            const std::string file_name = segment_file_name(listed_[i].base_sequence);
-            const std::string new_name = file_name + std::string(TMP_SUFFIX);
-            env_.log.warn("stale_segment_set_aside",
-                          {{"path", join_path(folder_, file_name)},
-                           {"renamed_to", new_name},
-                           {"reason", "it is from an old copy and holds truncated records"}});
-            MORTAR_TRY(publish_file(fiber, env_.disk, folder_, file_name, new_name));
+    // Without them the log is intact, or has lost the segments of those names.
+    Result<void> set_aside_stale_segments(Fiber& fiber, std::optional<Checkpoint>& checkpoint) {
+        const auto indexes = MORTAR_TRY(stale_.set_aside(fiber, replay_.stored(), checkpoint));
+        for (const std::size_t i : indexes) {
             listed_.erase(listed_.begin() + static_cast<std::ptrdiff_t>(i));
             log_.segments.erase(log_.segments.begin() + static_cast<std::ptrdiff_t>(i));
-            had_stale_segments_ = true;
-        }
-        return {};
-    }
-
-    Result<void> verify_first_epochs(Fiber& fiber) {
-        for (std::size_t i = 0; i < listed_.size(); ++i) {
-            if (!listed_[i].first_epoch) continue;
-            RecordScan scan = MORTAR_TRY(log_.segments[i]->scan(fiber));
-            const auto found = MORTAR_TRY(scan.next(fiber, listed_[i].base_sequence));
-            listed_[i].first_epoch.reset();
-            if (found) listed_[i].first_epoch = found->record.leader_epoch;
-            log_.segments[i]->close_file();
         }
         return {};
     }
@@ -412,8 +358,6 @@ class Recovery {
         }
         segment_ = 0;
         place_ = SEGMENT_HEAD_BYTES;
-        // The old copy may have overwritten other segments.
-        if (had_stale_segments_) return {};
         if (!checkpoint || checkpoint->next_sequence <= next_) return {};
         const Sequence last_durable(checkpoint->next_sequence.value - 1);
         const std::size_t holder = segment_of(last_durable);
@@ -674,6 +618,7 @@ class Recovery {
     LogDirectory directory_;                   // as it was found; its segments move to listed_
     bool was_truncation_interrupted_ = false;  // it had synced all records, and none has followed
     RecoveredLog log_;
+    StaleSegments stale_{env_, folder_, log_.segments};
     std::vector<Listed> listed_;  // as log_.segments
     std::size_t segment_ = 0;     // being walked
     Sequence next_{1};            // expected at place_
@@ -682,7 +627,6 @@ class Recovery {
     Sequence batch_first_{1};  // of the last batch walked, or where the walk began
     std::uint64_t batch_place_ = 0;
     std::optional<RecordScan::EndMark> end_mark_;  // of the last segment
-    bool had_stale_segments_ = false;
     bool finished_ = false;
     bool has_remains_ = false;  // behind the last record stands something other than a clean end
 };

@@ -193,6 +193,19 @@ class OldFiles(FaultCase):
         self.segments(node)[3].unlink()
         self.expect_set_aside(node, stale, "log_repaired")
 
+    def test_the_node_crashes_before_the_repair(self):
+        node, stale = self.copy_old_files_back(40_000)
+        self.segments(node)[3].unlink()
+        self.cluster.kill()
+        node.start()
+        self.wait_until(lambda: not stale.exists(), "the rename")
+        self.cluster.kill()
+        for other in self.nodes:
+            if other is not node:
+                other.start()
+        self.cluster.leader()
+        self.expect_set_aside(node, stale, "log_repaired")
+
 
 if __name__ == "__main__":
     main()

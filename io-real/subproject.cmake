@@ -13,8 +13,13 @@ add_library(mortarmq_client STATIC)
 add_library(mortarmq::mortarmq ALIAS mortarmq_client)
 foreach(directory core/base core/env core/fiber core/wire core/client io-real)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${directory}/*.cc)
-  # The client reads no JSON, so applications do not need that library.
-  list(REMOVE_ITEM sources ${PROJECT_SOURCE_DIR}/core/base/json.cc)
+  # The client uses no JSON, so applications do not need that library.
+  foreach(source ${sources})
+    file(STRINGS ${source} uses_json REGEX "^#include \"core/base/json[.]h\"")
+    if(uses_json)
+      list(REMOVE_ITEM sources ${source})
+    endif()
+  endforeach()
   target_sources(mortarmq_client PRIVATE ${sources})
   # Private names are unique only within a directory.
   string(MAKE_C_IDENTIFIER ${directory} group)

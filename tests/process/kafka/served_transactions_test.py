@@ -21,13 +21,20 @@ class Served(KafkaCase):
         self.assertEqual(self.server.finish(), 0, self.server.output.read_text())
         self.assertIn("clean", self.server.lines())
 
-    def copy_through_faults(self, client):
+    def copy_through_faults(self, client, *settings):
         self.serve("--nemesis", "kill,power,partition", "--faults-for", "20s")
         for topic in "in", "out":
             self.cli("topics", "create", topic, "--partitions", 2)
-        values = [f"{number:05}" for number in range(600)]
-        self.cli("produce", "in", given="\n".join(values) + "\n")
-        program = self.background("copy", *self.driver(client), "transform", self.printed["KAFKA_BOOTSTRAP_SERVERS"], "in", "out")
+        program = self.background("copy", *self.driver(client), "transform", self.printed["KAFKA_BOOTSTRAP_SERVERS"], "in", "out", *settings)
+        values = []
+
+        def feed_until_the_faults_end():
+            added = [f"{number:05}" for number in range(len(values), len(values) + 20)]
+            self.cli("produce", "in", given="\n".join(added) + "\n")
+            values.extend(added)
+            return len(values) >= 600 and "the faults have ended" in (self.root / "server.err").read_text()
+
+        self.wait_until(feed_until_the_faults_end, "the end of the faults")
         received = self.kcat("-C", "-t", "out", "-c", len(values))
         program.kill()
         self.assertEqual(sorted(received.split()), values)
@@ -35,7 +42,8 @@ class Served(KafkaCase):
         self.check_verdict()
 
     def test_the_older_protocol(self):
-        self.copy_through_faults("confluent_kafka")
+        # A node that loses power closes no connection. By default librdkafka waits as long as the whole transaction may last.
+        self.copy_through_faults("confluent_kafka", "socket.timeout.ms=10000")
 
     def test_kip_890(self):
         self.copy_through_faults("java4")

@@ -48,10 +48,10 @@ def consume(bootstrap, topic, group, *settings):
 
 
 def transform(bootstrap, topic, output, *settings):
-    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": output})
+    common = {"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings)
+    producer = Producer({"transactional.id": output} | common)
     producer.init_transactions()
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": output, "auto.offset.reset": "earliest", "enable.auto.commit": False}
-                        | dict(setting.split("=") for setting in settings))
+    consumer = Consumer({"group.id": output, "auto.offset.reset": "earliest", "enable.auto.commit": False} | common)
     consumer.subscribe([topic])
     messages = []
     for number in itertools.count(1):

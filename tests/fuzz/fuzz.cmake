@@ -4,14 +4,13 @@ file(GLOB FUZZ_SOURCES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/fuzz/*_fuzz.c
 set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all)
 
 # Instrumented code is slow to compile, so this holds only the decoders and what they link to.
-add_library(mortar_fuzzed STATIC core/backup/archive.cc core/mqtt/client.cc core/mqtt/packet.cc core/batch/extensions.cc
-  core/batch/batch_mark.cc core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
-  core/replica/replicated_log.cc core/kafka/consumer_payload.cc core/kafka/modern_membership.cc core/kafka/topic_names.cc
-  core/replica/stamp_file.cc core/batch/compression.cc core/kafka/group_table.cc core/kafka/membership.cc core/batch/kafka_batch.cc
-  core/batch/decompression.cc core/batch/snappy_block.cc core/batch/kafka_cursor.cc core/batch/kafka_rewrite.cc
-  core/batch/kafka_validation.cc core/kafka/unpacked_batch.cc core/kafka/apis.cc core/kafka/fields.cc core/kafka/message_codec.cc
-  core/kafka/requests.cc core/kafka/scram.cc core/batch/kafka_message.cc core/produce/publish_request.cc
-  core/batch/marker.cc core/partition/abort_list.cc core/partition/transaction_index.cc)
+file(GLOB BATCH_SOURCES CONFIGURE_DEPENDS core/batch/*.cc)
+add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/kafka/apis.cc core/kafka/consumer_payload.cc
+  core/kafka/fields.cc core/kafka/group_table.cc core/kafka/membership.cc core/kafka/message_codec.cc
+  core/kafka/modern_membership.cc core/kafka/offset_records.cc core/kafka/requests.cc core/kafka/scram.cc
+  core/kafka/topic_names.cc core/kafka/unpacked_batch.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/abort_list.cc
+  core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
+  core/partition/transaction_index.cc core/produce/publish_request.cc core/replica/replicated_log.cc core/replica/stamp_file.cc)
 target_compile_options(mortar_fuzzed PUBLIC ${FUZZ_OPTIONS})
 target_link_libraries(mortar_fuzzed PUBLIC mortar_flags fmt::fmt PRIVATE Boost::context PkgConfig::ISAL PkgConfig::SODIUM PkgConfig::CODECS)
 foreach(directory base env fiber log meta peer wire)

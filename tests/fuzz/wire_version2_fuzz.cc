@@ -34,7 +34,7 @@ void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
     MORTAR_ASSERT(encoded->size() <= input.size());
     // Only the two bytes of a query's flags may differ: undefined bits are ignored, and encoded as 0.
     const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
-    const std::byte defined = reencode == read ? std::byte{0b101} : std::byte{0b001};
+    const std::byte defined = reencode == read ? std::byte{0b1101} : std::byte{0b0001};
     std::size_t flags_at = encoded->size();
     for (std::size_t i = 0; i < encoded->size(); ++i) {
         if ((*encoded)[i] == input[i]) continue;

@@ -85,7 +85,8 @@ TopicSettings settings_after_hold(FieldReader& in) {
     TopicSettings settings;
     for (std::size_t left = in.u16("settings_len"); left > 0 && !in.has_failed(); --left) {
         const std::string_view name = in.text("name", in.u16("name_len"));
-        if (!settings.empty() && name <= settings.rbegin()->first) return {};
+        if (!settings.empty() && name <= settings.rbegin()->first)
+            in.fail("name", "is out of order");
         settings.emplace(name, in.text("value", in.u16("value_len")));
     }
     return in.has_failed() ? TopicSettings() : settings;
@@ -114,10 +115,11 @@ void put_progress(ByteWriter& to, const PartitionProgress& progress) {
     }
 }
 
-// Empty if the result ends before it.
+// The size of an unknown part is unknown, so nothing after it can be read.
 PartitionProgress take_progress(FieldReader& in) {
     PartitionProgress progress;
-    const std::uint8_t parts = in.u8("progress");
+    const std::uint8_t parts =
+        in.one_of("progress", std::uint8_t{HAS_COMPACTION | HAS_TRANSACTION});
     if ((parts & HAS_COMPACTION) != 0)
         progress.compaction = {in.u64("passes"),
                                in.id<Sequence>("compacted_through"),
@@ -129,7 +131,7 @@ PartitionProgress take_progress(FieldReader& in) {
         progress.transaction = {in.id<ProducerId>("producer_id"), in.id<Sequence>("first_seq"),
                                 in.u64("age_ms"), in.u64("timeout_ms"),
                                 std::string(in.text("id", in.u16("id_len")))};
-    return in.has_failed() ? PartitionProgress() : progress;
+    return progress;
 }
 
 template <class Write>
@@ -265,6 +267,10 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
     topic.settings = settings_after_hold(tail);
     for (PartitionDescription& partition : topic.partitions)
         partition.progress = take_progress(tail);
+    if (tail.has_failed()) {
+        for (PartitionDescription& partition : topic.partitions)
+            partition.progress = {};
+    }
     return in.finish_with_tail(topic);
 }
 

@@ -66,6 +66,24 @@ TEST(OptionalFields, a_tail_with_a_repeated_name_is_not_taken_for_settings) {
     EXPECT_TRUE(wire::decode_topic_description(result).value().settings.empty());
 }
 
+TEST(OptionalFields, progress_with_an_unknown_or_missing_part_is_ignored) {
+    wire::TopicDescription topic;
+    topic.topic_id = TopicId(1);
+    topic.settings = {{"a", "1"}};
+    topic.partitions.resize(2);
+    topic.partitions[0].progress.compaction = PartitionProgress::Compaction{7};
+    const ByteVector whole = wire::encode_result(topic);
+    EXPECT_EQ(wire::decode_topic_description(whole).value().partitions[0].progress.compaction,
+              topic.partitions[0].progress.compaction);
+    ByteVector unknown = whole;
+    unknown.back() = std::byte{4};
+    for (const ByteSpan result : {ByteSpan(unknown), ByteSpan(whole).first(whole.size() - 1)}) {
+        const wire::TopicDescription decoded = wire::decode_topic_description(result).value();
+        EXPECT_EQ(decoded.settings, topic.settings);
+        EXPECT_TRUE(decoded.partitions[0].progress.is_empty());
+    }
+}
+
 TEST(OptionalFields, empty_kafka_fields_have_a_length_if_their_flag_is_set) {
     wire::Pub pub;
     pub.flags = wire::PUB_FLAG_PROPERTIES;

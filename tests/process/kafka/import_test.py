@@ -68,6 +68,8 @@ class Operation(MigrationCase):
         self.cluster.cli("produce", "t", given="own\n", code=4, says="mirror")
         self.cluster.cli("topics", "alter", "t", "--max-age", "1h", code=4, says="mirror")
         self.ask(STOP, topic + sized(">H", b"it differs"))
+        # Another thread writes the log, so a kill can lose its last lines.
+        self.wait_for_audit("create mirror", "import Kafka offsets", "stop mirror")
         self.cluster.kill()
         self.cluster.start()
         append(FAR + 6, 1, refusal="it differs")
@@ -76,7 +78,10 @@ class Operation(MigrationCase):
         append(FAR + 6, 1, refusal="not a mirror")
         self.kcat("-P", "-t", "t", given="own\n")
         self.assertEqual(self.read_topic("t", "-f", "%o %s\n"), f"{FAR} v\n{FAR + 3} v\n{FAR + 6} own\n")
-        for action in ("create mirror", "import Kafka offsets", "stop mirror", "promote mirror"):
+        self.wait_for_audit("promote mirror")
+
+    def wait_for_audit(self, *actions):
+        for action in actions:
             self.wait_until(lambda action=action: re.search(f"audit.*{action}", self.cluster.logs()), action)
 
 

@@ -24,9 +24,10 @@ mortar_label(full
 
 mortar_label(asan
   "sim[.].*"
+  "process.kafka_(smoke|fetch|committed_reading|compaction|transactions|frozen_transactions)"
   "process.(ContractCodes|HostileClients|QuorumLevels|Refusals|Shutdown|hostile_web|killround.*)")
 add_custom_target(asan_tests)
-add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mqtt-bridge)
+add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mortarmq-dump mqtt-bridge)
 
 # These start before the short unit tests, so that a run does not end with one long test on one core.
 set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)

@@ -200,6 +200,8 @@ class OldFiles(FaultCase):
         node.start()
         self.wait_until(lambda: not stale.exists(), "the rename")
         self.cluster.kill()
+        durable_offset = (stale.parent / "checkpoint.mqc").read_bytes()[17:21]
+        self.assertEqual(durable_offset, b"\xff" * 4, "the next start must read the whole log")
         for other in self.nodes:
             if other is not node:
                 other.start()

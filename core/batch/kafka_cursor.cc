@@ -136,7 +136,7 @@ Result<ByteSpan> BatchCursor::read_piece(Yielder& yielder) {
 }
 
 Result<void> BatchCursor::check(Yielder& yielder) {
-    has_null_key_ |= skip_field(yielder) < 0;
+    has_null_key_ = skip_field(yielder) < 0;
     skip_field(yielder);  // value
     const std::int64_t header_count = read_number(yielder);
     for (std::int64_t i = 0; i < header_count && !error_; ++i) {

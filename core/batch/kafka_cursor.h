@@ -39,7 +39,7 @@ class BatchCursor {
     Result<ByteSpan> read_bytes(Yielder& yielder, std::size_t count);
     // Validates the body without holding it.
     Result<void> check(Yielder& yielder);
-    // Whether any checked message had a null key.
+    // Of the message that was checked last.
     bool has_null_key() const { return has_null_key_; }
 
     // How many decompressed bytes it has passed.

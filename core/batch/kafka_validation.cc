@@ -24,6 +24,12 @@ Result<BatchView> open_produced_batch(ByteSpan sent) {
     return batch;
 }
 
+void TimestampRange::include(std::int64_t timestamp) {
+    if (timestamp == -1) return;
+    lowest = std::min(lowest, timestamp);
+    highest = std::max(highest, timestamp);
+}
+
 Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch) {
     BatchSummary summary;
     BatchCursor cursor(batch, &pool);
@@ -32,13 +38,11 @@ Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const 
         if (cursor.offset_delta() != cursor.index()) summary.has_consecutive_offsets = false;
         summary.largest_message_bytes =
             std::max(summary.largest_message_bytes, cursor.message_bytes());
-        const std::int64_t timestamp = cursor.timestamp_unix_ms();
-        if (timestamp == -1) continue;
-        summary.lowest_timestamp = std::min(summary.lowest_timestamp, timestamp);
-        summary.highest_timestamp = std::max(summary.highest_timestamp, timestamp);
+        summary.has_null_key |= cursor.has_null_key();
+        summary.timestamps.include(cursor.timestamp_unix_ms());
+        if (!cursor.has_null_key()) summary.keyed_timestamps.include(cursor.timestamp_unix_ms());
     }
     summary.decompressed_bytes = cursor.position();
-    summary.has_null_key = cursor.has_null_key();
     summary.has_portable_messages = cursor.has_portable_messages();
     summary.has_portable_compression = cursor.has_portable_compression();
     return summary;

@@ -9,15 +9,22 @@ namespace mortar::kafka {
 // MALFORMED_PAYLOAD, CHECKSUM_MISMATCH.
 Result<BatchView> open_produced_batch(ByteSpan sent);
 
+// Of the messages that have a timestamp. If none has, the lowest is above the highest.
+struct TimestampRange {
+    std::int64_t lowest = INT64_MAX;
+    std::int64_t highest = INT64_MIN;
+
+    void include(std::int64_t timestamp);
+};
+
 struct BatchSummary {
-    // Of the messages that have a timestamp. If none has, the lowest is above the highest.
-    std::int64_t lowest_timestamp = INT64_MAX;
-    std::int64_t highest_timestamp = INT64_MIN;
+    TimestampRange timestamps;
+    TimestampRange keyed_timestamps;
     std::size_t largest_message_bytes = 0;
     std::uint64_t decompressed_bytes = 0;
     bool has_consecutive_offsets = true;
-    // See BatchCursor.
     bool has_null_key = false;
+    // See BatchCursor.
     bool has_portable_messages = true;
     bool has_portable_compression = true;
 };

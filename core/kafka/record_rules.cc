@@ -70,11 +70,17 @@ Status RecordRules::check(const BatchHead& head, const BatchSummary& summary,
             "a record has " + std::to_string(summary.largest_message_bytes) + " bytes",
             SETTING_DECOMPRESSED_BYTES, decompressed_bytes_max);
     if (is_mirror) return {Code::POLICY_VIOLATION, MIRROR_REFUSAL};
+    // As in Kafka, a wrong timestamp is reported first, unless its own record lacks a needed key.
+    const TimestampRange& range = needs_keys ? summary.keyed_timestamps : summary.timestamps;
+    if (!uses_append_time && range.lowest <= range.highest) {
+        for (const std::int64_t unix_ms : {range.lowest, range.highest}) {
+            if (Status status = check_timestamp(*this, unix_ms, now_unix_ms); !status.ok())
+                return status;
+        }
+    }
     if (needs_keys && summary.has_null_key)
         return {Code::INVALID_RECORD, "the topic is compacted, so each record needs a key"};
-    if (uses_append_time || summary.lowest_timestamp > summary.highest_timestamp) return {};
-    const Status lowest = check_timestamp(*this, summary.lowest_timestamp, now_unix_ms);
-    return lowest.ok() ? check_timestamp(*this, summary.highest_timestamp, now_unix_ms) : lowest;
+    return {};
 }
 
 }  // namespace mortar::kafka

@@ -61,7 +61,7 @@ EncodedBatch WholeBatch::seal(std::int64_t append_unix_ms) {
     BatchHead head = view_;
     head.has_append_time = append_unix_ms >= 0;
     // Some producers leave it unset, but a search by time relies on it.
-    head.max_timestamp = std::max<std::int64_t>(summary_.highest_timestamp, -1);
+    head.max_timestamp = std::max<std::int64_t>(summary_.timestamps.highest, -1);
     if (head.has_append_time) head.max_timestamp = append_unix_ms;
     if (const BatchHead written = view_batch(stored_).value(); head != written) {
         if (copy_.empty()) copy_.assign(stored_.begin(), stored_.end());

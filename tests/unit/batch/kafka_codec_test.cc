@@ -95,7 +95,7 @@ TEST_F(BatchCodec, keeps_every_message_with_each_codec_and_level) {
         const BatchSummary summary = validate_messages(never, pool, view).value();
         EXPECT_TRUE(summary.has_portable_compression && summary.has_portable_messages &&
                     summary.has_consecutive_offsets);
-        EXPECT_EQ(std::pair(summary.lowest_timestamp, summary.highest_timestamp),
+        EXPECT_EQ(std::pair(summary.timestamps.lowest, summary.timestamps.highest),
                   std::pair(INT64_MIN, 999L));
     }
     EXPECT_LT(rewritten({ZSTD, 9}).size(), rewritten({ZSTD, -100}).size());

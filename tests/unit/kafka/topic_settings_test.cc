@@ -122,6 +122,21 @@ TEST(RulesOfRecords, include_their_limits) {
         EXPECT_EQ(code(100, unix_ms), Code::INVALID_TIMESTAMP);
 }
 
+TEST(RulesOfRecords, report_the_timestamp_of_a_keyed_record_before_a_missing_key) {
+    const RecordRules rules(
+        TopicSettings{{"cleanup.policy", "compact"}, {SETTING_TIMESTAMP_AFTER, "1"}});
+    const auto code = [&rules](std::int64_t keyless_ms, std::int64_t keyed_ms) {
+        const ByteVector sent =
+            testing::batch_of({Message{keyless_ms}, Message{keyed_ms, as_byte_span("key")}});
+        const BatchView batch = open_produced_batch(sent).value();
+        Yielder never;
+        CodecPool pool;
+        return rules.check(batch, validate_messages(never, pool, batch).value(), 1, 1000).code;
+    };
+    EXPECT_EQ(code(1000, 2000), Code::INVALID_TIMESTAMP);
+    EXPECT_EQ(code(2000, 1000), Code::INVALID_RECORD);
+}
+
 TEST(ControllerCalls, keep_the_bytes_of_peer_protocol_5) {
     EXPECT_EQ(to_hex(encode_call(7, CatchUp())), "01000000000000000700000000");
     EXPECT_EQ(to_hex(encode_call(7, SetRetention{"a", {.max_bytes = 9}})),

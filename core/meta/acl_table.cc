@@ -176,7 +176,8 @@ bool AclTable::allows_some(Question question) const {
              acl != acls_.end() && acl->user == user && acl->kind == question.kind; ++acl) {
             if (acl->is_denial || !acl_decides(*acl, question.right)) continue;
             // A denial covers this name only if it covers all names with the prefix.
-            const std::string probe = acl->is_prefix ? acl->name + '\0' : acl->name;
+            std::string probe = acl->is_prefix ? acl->name + '\0' : acl->name;
+            if (probe == ACL_WILDCARD) probe.assign(1, '\0');
             question.name = probe;
             if (allows(question)) return true;
         }

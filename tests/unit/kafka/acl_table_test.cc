@@ -41,6 +41,17 @@ TEST(AclTable, finds_the_same_prefixes_as_a_scan) {
     }
 }
 
+TEST(AclTable, a_denied_prefix_of_an_asterisk_does_not_cover_the_wildcard) {
+    AclTable table;
+    const auto allows_some_with = [&table](bool is_prefix, bool is_denial) {
+        table.apply({false, {{"u", ResourceKind::TOPIC, is_prefix, "*", Right::ALL, is_denial}}});
+        return table.allows_some({"u", "h", Right::SEE, ResourceKind::TOPIC, ""});
+    };
+    EXPECT_TRUE(allows_some_with(false, false));
+    EXPECT_TRUE(allows_some_with(true, true));
+    EXPECT_FALSE(allows_some_with(false, true));
+}
+
 TEST(AclTable, accepts_only_hosts_that_can_match) {
     for (const char* host : {"*", "0.0.0.0", "192.0.2.255"})
         EXPECT_TRUE(check_acl({.user = "u", .name = "t", .host = host}).ok()) << host;

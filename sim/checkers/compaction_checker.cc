@@ -69,9 +69,11 @@ class CompactionSound final : public KafkaChecker {
             const std::optional<SeenRecord> record = history_.find(step.companion, ++table.chunk);
             const std::optional<SeenChunk> chunk = record ? parse_chunk(*record) : std::nullopt;
             if (!expect(chunk.has_value(), "the catalog names only stored chunks", step.companion,
-                        table.chunk, "is missing or malformed") ||
-                !read_history(table, chunk->pass_end))
+                        table.chunk, "is missing or malformed"))
                 return;
+            // If retention has removed all that was compacted, a step may discard chunks that were never in use.
+            if (chunk->last > step.through.value && step.through <= step.trimmed) continue;
+            if (!read_history(table, chunk->pass_end)) return;
             judge_chunk(table, *chunk);
         }
         expect(step.through.value <= std::max(table.through, step.trimmed.value), TILES, step.log,

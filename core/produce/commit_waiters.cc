@@ -28,6 +28,7 @@ void CommitWaiters::insert(Queue& queue, Waiter&& waiter) {
     ++count_;
     queue.bytes += waiter.bytes;
     if (!queue.is_stalled) load_bytes_ += waiter.bytes;
+    load_at_last_append_ = load_bytes_;
     waiter.load_bytes = static_cast<std::uint32_t>(
         std::min<std::uint64_t>(std::max(load_bytes_, queue.bytes), UINT32_MAX));
     if (waiters.empty() || waiters.back().sequence <= waiter.sequence)
@@ -45,7 +46,11 @@ MonoTime CommitWaiters::complete(PartitionKey key, PublishReceipt committed, Mon
     Queue& queue = found->second;
     queue.committed_at = now;
     set_stalled(queue, false);
-    const std::uint64_t load_at_commit = load_bytes_;
+    // Partitions commit in groups, and the last of a group has waited under the load of all. The smallest window still takes
+    // such a sample for unloaded: the broker's own records may keep it overfull, and it must be able to grow on a slow disk.
+    const std::uint64_t load_at_commit = window_.bytes() > CommitWindow::BYTES_MIN
+                                             ? std::max(load_bytes_, load_at_last_append_)
+                                             : load_bytes_;
     CommitWindow::Sample newest;
     MonoTime first_since = NEVER;
     while (!queue.waiters.empty() && queue.waiters.front().sequence <= committed.commit_seq) {

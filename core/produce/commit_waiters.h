@@ -75,6 +75,7 @@ class CommitWaiters {
         spares_;  // so that a quiet partition's request allocates no queue
     std::size_t count_ = 0;
     std::uint64_t load_bytes_ = 0;  // of the partitions that are not stalled
+    std::uint64_t load_at_last_append_ = 0;
     CommitWindow window_;
     MonoTime slow_commit_at_;
 };

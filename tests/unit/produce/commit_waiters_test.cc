@@ -46,6 +46,21 @@ TEST(CommitWaiters, completes_a_retry_with_its_original_and_before_newer_message
     EXPECT_EQ(requests.waiters.count(), 2u);
 }
 
+TEST(CommitWaiters, does_not_take_the_last_commit_of_a_group_for_an_unloaded_one) {
+    Requests requests;
+    requests.add(FIRST, 1, at(0));
+    requests.commit(FIRST, 1, at(0) + milliseconds(250));
+    requests.add(FIRST, 2, at(1));
+    requests.add(SECOND, 1, at(1));
+    requests.commit(SECOND, 1, at(2));
+    requests.commit(FIRST, 2, at(2));
+    requests.add(FIRST, 3, at(2));
+    requests.add(FIRST, 4, at(2));
+    requests.commit(FIRST, 4, at(3));
+    EXPECT_TRUE(requests.waiters.has_room_after(2U << 20));
+    EXPECT_FALSE(requests.waiters.has_room_after(3U << 20));
+}
+
 TEST(CommitWaiters, gives_a_retry_the_deadline_of_the_request_that_it_overtakes) {
     Requests requests;
     requests.add(FIRST, 2, at(2));

@@ -28,6 +28,7 @@ class SteppedBackup {
           copier_(client_->env(), client_->link(), DrillCluster::CALL_PATIENCE, writer_) {}
 
     const ByteVector& archive() const { return archive_; }
+    const backup::Contents& contents() const { return writer_.contents(); }
     const std::vector<std::size_t>& section_ends() const { return section_ends_; }
 
     Result<void> step() {
@@ -264,6 +265,19 @@ Result<void> hold_while_copying(Site& site) {
                           "a backup fails if its messages are gone");
 }
 
+Result<void> expect_message_count(DrillCluster& cluster, const backup::Contents& contents,
+                                  const Inventory& inventory) {
+    std::uint64_t count = 0;
+    for (const auto& [name, topic] : inventory.topics) {
+        for (std::size_t i = 0; i < topic.records.size(); ++i) {
+            for (const auto& [sequence, record] : topic.records[i])
+                count += sequence > topic.trimmed[i].value ? 1U : 0U;
+        }
+    }
+    return cluster.expect(contents.messages_added() == count && contents.message_count() == count,
+                          "an archive counts the messages that a restore brings back");
+}
+
 }  // namespace
 
 Result<void> accept_backup_holds(Site& site) {
@@ -320,6 +334,7 @@ Result<void> accept_restore(Site& site) {
     MORTAR_TRY(delete_before("deleted", deleted, sibling(deleted, 1)));
     MORTAR_TRY(delete_before("deleted-late", deleted_late, dead_letters_of(deleted_late)));
     MORTAR_TRY(backup.finish());
+    MORTAR_TRY(expect_message_count(cluster, backup.contents(), expected));
 
     MORTAR_TRY(restore_everywhere(site, backup));
     const std::string lost = first_difference(expected, MORTAR_TRY(take_inventory(cluster)));

@@ -183,6 +183,9 @@ Result<void> vote_with_an_excluded_replica(Site& site) {
     }));
     for (const auto& broker : cluster.brokers())
         cluster.start(*broker);
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(ELECTED_WITHIN));
+    for (const auto& log : leader.broker()->node_status().quarantined_partitions)
+        MORTAR_TRY(cluster.expect(!log.is_offline, "an excluded replica takes no log offline"));
     MORTAR_TRY(cluster.await_healthy());
     return site.expect_acknowledged();
 }

@@ -8,7 +8,7 @@
 
 namespace mortar {
 
-bool CheckpointPolicy::is_due(const StoredRecords& uncovered) const {
+bool CheckpointPolicy::is_due(const WrittenRecords& uncovered) const {
     // A checkpoint after each short-lived segment would take as many syncs as writing and trimming it.
     if (!uncovered.full_segments.empty() && !roller_.has_short_lived_segments()) return true;
     return uncovered.size_bytes >= every_bytes_;
@@ -47,7 +47,7 @@ void Checkpointer::stop(Fiber& fiber) {
     }
 }
 
-void Checkpointer::on_stored(const StoredRecords& records) {
+void Checkpointer::on_stored(const WrittenRecords& records) {
     uncovered_.size_bytes += records.size_bytes;
     std::ranges::copy(records.full_segments, std::back_inserter(uncovered_.full_segments));
     if (counts_in_budget()) share_.grow_to(uncovered_.size_bytes);

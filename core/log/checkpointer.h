@@ -24,7 +24,7 @@ class CheckpointPolicy {
 
     // So many uncovered bytes always make one due.
     std::uint64_t bytes_max() const { return every_bytes_; }
-    bool is_due(const StoredRecords& uncovered) const;
+    bool is_due(const WrittenRecords& uncovered) const;
 
   private:
     std::uint64_t every_bytes_;
@@ -49,7 +49,7 @@ class Checkpointer {
     // Waits for the fiber to end. The log is closing.
     void stop(Fiber& fiber);
 
-    void on_stored(const StoredRecords& records);
+    void on_stored(const WrittenRecords& records);
     void on_truncated(Sequence kept);
     void on_split(const SplitSegment& split);
     void on_trimmed(Sequence through);
@@ -92,7 +92,7 @@ class Checkpointer {
     BeforeCheckpoint before_checkpoint_;
     Sequence covered_;  // or trimmed, if that is more
     FileName file_name_;
-    StoredRecords uncovered_;
+    WrittenRecords uncovered_;
     CheckpointBudget::Share share_;
     Event wanted_;
     Event ended_;

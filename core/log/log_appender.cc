@@ -72,8 +72,8 @@ Result<std::vector<Record>> LogAppender::parse_next(ByteSpan records) const {
     return next;
 }
 
-StoredRecords LogAppender::collect_stored() {
-    StoredRecords collected;
+WrittenRecords LogAppender::collect_stored() {
+    WrittenRecords collected;
     while (!unstored_.empty() && unstored_.front().mark <= writer_.flushed_mark()) {
         const Unstored& record = unstored_.front();
         MORTAR_ASSERT(record.end.sequence > stored_.sequence);

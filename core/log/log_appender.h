@@ -19,7 +19,7 @@
 namespace mortar {
 
 // What the writer has synced since it last reported.
-struct StoredRecords {
+struct WrittenRecords {
     std::uint64_t size_bytes = 0;
     std::vector<LogPosition> full_segments;  // the ends of segments that take no more records
 };
@@ -44,7 +44,7 @@ class LogAppender {
                               const std::function<void(const Record&)>& on_record);
 
     // Call when the writer has synced a batch or failed.
-    StoredRecords collect_stored();
+    WrittenRecords collect_stored();
     // Wakes the fibers in wait_for_progress.
     void notify_progress() { progress_.notify_all(); }
     // Until durable() or stored() may have changed, or the log has failed.

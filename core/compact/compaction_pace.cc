@@ -19,7 +19,7 @@ constexpr std::uint64_t BACKLOG_READS_PER_ARRIVED_BYTE = 3;
 }  // namespace
 
 void CompactionPace::on_caught_up() {
-    arrived_bytes_.reset();
+    take_debt_();
     owed_bytes_ = repaid_bytes_ = 0;
 }
 
@@ -55,10 +55,7 @@ void CompactionPace::sample_producers() {
     const std::uint64_t produced = total - std::exchange(produced_bytes_, total);
     are_producers_busy_ =
         produced >= BUSY_BYTES_PER_MS * static_cast<std::uint64_t>(elapsed.to_ms());
-    const std::uint64_t arrived = count_arrived_();
-    const std::uint64_t before = std::exchange(arrived_bytes_, arrived).value_or(arrived);
-    // The sum jumps when a topic's compaction is turned on or off.
-    if (arrived > before) owed_bytes_ += std::min(arrived - before, produced);
+    owed_bytes_ += take_debt_();
 }
 
 }  // namespace mortar

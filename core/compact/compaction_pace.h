@@ -1,7 +1,8 @@
 // CompactionPace gives compaction a quarter of the event loop while producers are busy, and never pauses it while it is in debt.
 // Shape:    bytes that arrive in compacted topics are debt, and reading repays it. A round reads its backlog D twice, each time for
 //           a third of its size, and the compacted bytes L once, for their whole size. So it leaves a backlog of 2/3 D + L, which
-//           converges to 3 L, where copying adds a third to the producers' writes.
+//           converges to 3 L, where copying adds a third to the producers' writes. A partition that gets mostly new keys
+//           causes no debt: its backlog is live data, which compaction cannot free.
 // Errors:   CANCELLED.
 // Suspends: give_way.
 #pragma once
@@ -12,9 +13,9 @@ namespace mortar {
 
 class CompactionPace {
   public:
-    // count_arrived: the sum of Arrivals::message_bytes over the compacted partitions.
-    CompactionPace(const CompactionParts& parts, std::function<std::uint64_t()> count_arrived)
-        : parts_(parts), count_arrived_(std::move(count_arrived)) {}
+    // take_debt: the Arrivals::message_bytes since its last call that are debt.
+    CompactionPace(const CompactionParts& parts, std::function<std::uint64_t()> take_debt)
+        : parts_(parts), take_debt_(std::move(take_debt)) {}
 
     // All that was due has been compacted.
     void on_caught_up();
@@ -32,10 +33,9 @@ class CompactionPace {
     void sample_producers();
 
     const CompactionParts& parts_;
-    std::function<std::uint64_t()> count_arrived_;
+    std::function<std::uint64_t()> take_debt_;
     MonoTime sampled_at_;
-    std::uint64_t produced_bytes_ = 0;            // until then, in all topics
-    std::optional<std::uint64_t> arrived_bytes_;  // until then; unknown at the start of a round
+    std::uint64_t produced_bytes_ = 0;  // until then, in all topics
     std::uint64_t owed_bytes_ = 0;
     std::uint64_t repaid_bytes_ = 0;
     bool are_producers_busy_ = false;

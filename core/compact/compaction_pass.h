@@ -20,6 +20,7 @@ struct PassPlan {
     PartitionCompaction state;  // the latest; a pass that it has begun is continued
     Sequence limit;             // of the pass's end
     Sequence expired_through;
+    std::uint64_t dirty_bytes = 0;  // up to the limit, if they are what starts the pass
     // Of a pass beyond one for each partition and backlog. Copying the compacted messages once more is no progress.
     bool is_extra = false;
 };
@@ -41,6 +42,8 @@ class CompactionPass {
 
     // Its last step may still be queued.
     Result<Outcome> run(Fiber& fiber);
+    // Of the partition, after the run.
+    std::uint64_t compacted_bytes() const { return plan_.state.pass_bytes; }
 
   private:
     Result<Outcome> map_keys(Fiber& fiber);

@@ -38,7 +38,7 @@ Compactor::Compactor(CompactionParts parts, Group& fibers)
       fibers_(fibers),
       clocks_(parts_.env.clock),
       steps_(parts_, clocks_, std::bind_front(&Compactor::on_outcome, this)),
-      pace_(parts_, [this] { return arrived_bytes(); }) {}
+      pace_(parts_, [this] { return take_debt(); }) {}
 
 void Compactor::start() {
     is_active_ = true;
@@ -216,13 +216,14 @@ std::optional<PassPlan> Compactor::plan_pass(const Topic& topic, const Partition
     const Sequence expired =
         expired_tombstones(state, clocks_.now_ms(topic), settings.delete_retention_ms);
     const bool has_rested = parts_.env.clock.now() >= history.rested_at;
-    const bool has_backlog = backlog.is_due && backlog.limit != history.reached_limit &&
-                             (has_rested || dirty_bytes_of(topic, partition, backlog.limit) >=
-                                                state.pass_bytes / URGENT_BACKLOG_DIVISOR);
+    const bool is_due = backlog.is_due && backlog.limit != history.reached_limit;
+    const std::uint64_t dirty_bytes = is_due ? dirty_bytes_of(topic, partition, backlog.limit) : 0;
+    const bool has_backlog =
+        is_due && (has_rested || dirty_bytes >= state.pass_bytes / URGENT_BACKLOG_DIVISOR);
     const bool has_expired = expired > Sequence(0) && has_rested;
     if (!has_backlog && !has_expired) return std::nullopt;
     MORTAR_SOMETIMES(has_expired, "compaction: tombstones have expired");
-    return PassPlan{key, state, std::max(backlog.limit, state.log_through), expired};
+    return PassPlan{key, state, std::max(backlog.limit, state.log_through), expired, dirty_bytes};
 }
 
 Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
@@ -234,8 +235,8 @@ Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
     interrupt_at_ = began + parts_.options.interval;
     const CompactionPass::Tools tools{parts_, steps_, pace_, codecs_,
                                       [this](Fiber& own) { return interrupt_pass(own); }};
-    const Result<CompactionPass::Outcome> outcome =
-        std::make_unique<CompactionPass>(tools, plan, secret_)->run(fiber);
+    const auto pass = std::make_unique<CompactionPass>(tools, plan, secret_);
+    const Result<CompactionPass::Outcome> outcome = pass->run(fiber);
     running_.reset();
     parts_.stats.key_map_bytes = map_bytes;
     // By its size too, because the pass may have spent its time waiting.
@@ -243,11 +244,14 @@ Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
     const MonoTime now = parts_.env.clock.now();
     History& history = histories_[plan.source];
     history.rested_at = now + std::min((now - began) * REST_PER_PASS_TIME, REST_PER_KIB * read_kib);
+    history.is_growing = false;
     if (MORTAR_TRY(outcome) == CompactionPass::Outcome::MAP_FILLED) {
         is_behind_ = true;
         history.rested_at = now;
     } else {
         history.reached_limit = plan.limit;
+        history.is_growing = plan.dirty_bytes > 0 &&
+                             pass->compacted_bytes() > plan.state.pass_bytes + plan.dirty_bytes / 2;
     }
     return {};
 }
@@ -276,16 +280,21 @@ void Compactor::forget(TopicId topic_id) {
     erase_partitions(failures_, topic_id);
 }
 
-std::uint64_t Compactor::arrived_bytes() const {
-    std::uint64_t bytes = 0;
+std::uint64_t Compactor::take_debt() {
+    std::uint64_t debt_bytes = 0;
     for (const auto& [topic_id, settings] : topics_) {
         const Topic* topic = parts_.metadata.catalog().find_topic(topic_id);
         for (std::uint16_t i = 0; topic != nullptr && i < topic->partition_count; ++i) {
-            if (const Partition* partition = parts_.partitions.find({topic_id, PartitionIndex(i)}))
-                bytes += partition->arrivals().message_bytes();
+            const Partition* partition = parts_.partitions.find({topic_id, PartitionIndex(i)});
+            if (partition == nullptr) continue;
+            History& history = histories_[partition->key()];
+            const std::uint64_t after = partition->arrivals().message_bytes();
+            const std::uint64_t before =
+                std::exchange(history.arrived_bytes, after).value_or(after);
+            if (!history.is_growing && after > before) debt_bytes += after - before;
         }
     }
-    return bytes;
+    return debt_bytes;
 }
 
 PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {

@@ -25,8 +25,10 @@ class Compactor final : public CompactionStatus {
 
   private:
     struct History {
-        Sequence reached_limit;  // of the last pass; the rest up to it is part of a record
-        MonoTime rested_at;      // until then, only a large backlog starts a pass
+        Sequence reached_limit;   // of the last pass; the rest up to it is part of a record
+        MonoTime rested_at;       // until then, only a large backlog starts a pass
+        bool is_growing = false;  // the last pass added most of its backlog to the live data
+        std::optional<std::uint64_t> arrived_bytes;  // at the last take_debt
     };
     struct Failure {
         int count = 0;  // in a row
@@ -48,7 +50,7 @@ class Compactor final : public CompactionStatus {
     Result<void> run_pass(Fiber& fiber, const PassPlan& plan);
     void on_outcome(PartitionKey key, const Result<void>& outcome);
     void forget(TopicId topic_id);
-    std::uint64_t arrived_bytes() const;
+    std::uint64_t take_debt();
 
     CompactionParts parts_;
     Group& fibers_;

@@ -389,7 +389,11 @@ class ThreeBrokers(MigrationCase, ExampleCase):
         advance(1)
         brokers[2].process.kill()
         self.source = ["--from", there["bootstrap_servers"]]
+        checker = self.background("check", *self.migration("check"))
+        checker.is_expected_to_run = False
         self.migrate("verify", says="3 records in 1 topic: no difference")
+        self.assertEqual(checker.finish(), 0)
+        self.assertIn("3 groups, 0 with members", checker.lines())
         advance(2)
         copier.is_expected_to_run = False
         self.migrate("promote", "--yes")

@@ -105,7 +105,12 @@ void print_warnings(const SourceTopic& topic) {
 
 // Returns the number of problems.
 Result<std::size_t> check_groups(const Migration& migration) {
-    const std::vector<SourceGroup> groups = MORTAR_TRY(migration.source.list_groups());
+    std::vector<SourceGroup> groups;
+    const auto list_groups = [&]() -> Result<void> {
+        groups = MORTAR_TRY(migration.source.list_groups());
+        return {};
+    };
+    MORTAR_TRY(migration.source.retry(list_groups));
     std::size_t problem_count = 0;
     for (const SourceGroup& group : groups) {
         const auto is_too_long = [&](const auto& each) {

@@ -11,6 +11,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import sys
 import threading
 import time
@@ -27,6 +28,7 @@ parser.add_argument("--topics", type=int, default=10)
 parser.add_argument("--mib", type=int, default=100)
 SIZE, sys.argv[1:] = parser.parse_known_args()
 VALUE_BYTES, PARTITION_COUNT, MIB = 1024, 3, 1 << 20
+TURN_S = 5  # in which the copier reads up to 32 partitions with a backlog
 KINDS = ("plain", "compacted", "transactional", "trimmed", "plain")
 
 
@@ -114,6 +116,18 @@ class Kills(LoadCase):
         print(f"{peak_mib(copier)} MiB")
         self.assertLess(peak_mib(copier), 256)
         self.migrate("verify")
+
+    def test_backlogs_that_take_turns_lose_nothing(self):
+        self.create("wide", partition_count=40)
+        self.run_program("sh", "-c", f"seq -f %01000.0f 160000 | kcat -b {self.address} -P -t wide -X sticky.partitioning.linger.ms=0")
+        copier = self.start_copy()
+        self.wait_until(lambda: any(bytes_in(node.data / "topics") > 16 * MIB for node in self.cluster.nodes), "a part of the copy")
+        copier.process.send_signal(signal.SIGSTOP)
+        time.sleep(TURN_S)
+        copier.process.send_signal(signal.SIGCONT)
+        self.wait_until(lambda: "copied 160000 records" in copier.errors.read_text(), "the copy")
+        self.assertNotIn("resuming", copier.errors.read_text())
+        self.migrate("verify", says="160000 records in 1 topic: no difference")
 
     def test_the_copy_is_exact(self):
         self.fill(KINDS)

@@ -30,9 +30,9 @@ Result<void> RecordPump::follow(const TopicPair& topic) {
         MORTAR_TRY(open_builder(entry, i));
         builder_->skip_to(topic.partitions[i].start);
         MORTAR_TRY(close_builder());
-        MORTAR_TRY(reader_->start(topic, i, positions[i]));
+        MORTAR_TRY(reader_.start(topic, i, positions[i]));
     }
-    reader_->update_leaders(topic);
+    reader_.update_leaders(topic);
     return {};
 }
 
@@ -40,7 +40,7 @@ void RecordPump::unfollow(const std::string& topic) {
     MORTAR_ASSERT(builder_ == nullptr);
     const auto entry = topics_.extract(topic);
     for (std::size_t i = 0; !entry.empty() && i < entry.mapped().positions.size(); ++i)
-        reader_->stop({topic, static_cast<std::uint16_t>(i)});
+        reader_.stop({topic, static_cast<std::uint16_t>(i)});
 }
 
 RecordPump::Followed* RecordPump::find(std::string_view topic) {
@@ -50,7 +50,7 @@ RecordPump::Followed* RecordPump::find(std::string_view topic) {
 
 Result<void> RecordPump::run_until(SteadyClock::time_point deadline) {
     while (SteadyClock::now() < deadline) {
-        const SourceEvent* event = reader_->poll(SOURCE_IDLE_AFTER);
+        const SourceEvent* event = MORTAR_TRY(reader_.poll(SOURCE_IDLE_AFTER));
         if (event == nullptr) return flush();
         MORTAR_TRY(take(*event));
     }
@@ -102,7 +102,7 @@ Result<void> RecordPump::close_builder() {
     if (builder == nullptr) return {};
     auto& [name, topic] = *built_topic_;
     Result<std::vector<wire::MirrorRange>> ranges =
-        builder->finish(codecs_, migration_.options.codec_for(reader_->codec_of(name)));
+        builder->finish(codecs_, migration_.options.codec_for(reader_.codec_of(name)));
     if (!ranges.ok()) {
         failures_[name] = ranges.error().detail;
         return ranges.error();
@@ -146,7 +146,7 @@ Result<void> RecordPump::flush() {
 }
 
 void RecordPump::reset() {
-    reader_->stop_all();
+    reader_.stop_all();
     while (!sent_.empty())
         (void)await_sent(0);
     builder_.reset();

@@ -4,9 +4,9 @@
 
 #include <deque>
 
+#include "tools/programs/migrate/fetch_rotation.h"
 #include "tools/programs/migrate/migration.h"
 #include "tools/programs/migrate/range_builder.h"
-#include "tools/programs/migrate/source_reader.h"
 
 namespace mortar::migrate {
 
@@ -56,7 +56,7 @@ class RecordPump {
     Result<void> await_sent(std::size_t count_left);
 
     const Migration& migration_;
-    std::unique_ptr<SourceReader> reader_;
+    FetchRotation reader_;
     Topics topics_;
     std::map<std::string, std::string> failures_;
     std::map<std::pair<std::string, std::string>, int> read_failure_counts_;  // by topic and cause

@@ -79,6 +79,9 @@ class Rehearsal:
     def consumers(self):
         return [consumer for topic in self.topics for consumer in topic.consumers]
 
+    def unread_text(self):
+        return "; ".join(f"{each.name} {count:,}" for each in self.consumers() if (count := each.audit.unread_by(each.name))) or "none"
+
     def run(self):
         self.cluster.start()
         for topic in self.topics:
@@ -118,8 +121,10 @@ class Rehearsal:
         for producer in self.producers():
             producer.stopping.set()
         self.expect(lambda: not any(each.is_running() for each in self.producers()), "all producers finish", DRAIN_S_MAX)
+        self.say(f"unread records: {self.unread_text()}")
         self.expect(lambda: not any(each.is_running() and each.audit.unread_by(each.name) for each in self.consumers()),
                     "all consumers catch up")
+        self.say(f"unread records: {self.unread_text()}")
         self.expect(lambda: all(queue.is_freed() for queue in self.queues), "settled records are freed")
         self.expect(self.table.is_compacted, "the table is compacted")
         self.expect(lambda: all(node.status().get("status") == "healthy" for node in self.cluster.nodes), "all nodes are healthy")

@@ -106,6 +106,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::map<PartitionIndex, Oversized> oversized;
         MonoTime may_report_oversized_at{};
         MonoTime may_report_loss_at{};
+        MonoTime paced_until{};  // for the backlog that it was sent last
     };
 
     struct PullRun : std::enable_shared_from_this<PullRun> {
@@ -154,8 +155,7 @@ class Dispatcher final : public GroupCoordinator::Listener {
     // Called after the first partition that had a message. False if the others must wait for it.
     static bool end_turn(PullRun& run, PartitionIndex partition);
     Result<void> serve(Fiber& fiber, PullRun& run, PartitionIndex partition);
-    Result<void> pace_backlog(Fiber& fiber, MemberId member_id, std::uint64_t bytes,
-                              std::uint32_t count);
+    Result<void> wait_for_pace(Fiber& fiber, Subscriber& consumer);
     bool may_send(const PullRun& run) const;
     void send_batch(PullRun& run, GroupPartition& source, PartitionIndex partition, Sequence from,
                     Messages batch);

@@ -1,5 +1,6 @@
 // PULL: which messages go now, and the long poll until some can.
 #include <algorithm>
+#include <utility>
 
 #include "core/base/assert.h"
 #include "core/batch/batch_mark.h"
@@ -332,6 +333,10 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             MORTAR_TRY(outbox.drained().wait(fiber));
             continue;
         }
+        if (consumer.paced_until != MonoTime{}) {
+            MORTAR_TRY(wait_for_pace(fiber, consumer));
+            continue;
+        }
         std::uint64_t read_bytes =
             std::min<std::uint64_t>(DISPATCH_READ_BYTES, consumer.credit.free_bytes());
         if (run.max_bytes != 0)
@@ -380,9 +385,9 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         const std::uint64_t bytes_before = run.sent_bytes;
         const std::uint32_t count_before = run.sent_count;
         send_batch(run, source, partition, range->from, std::move(batch).value());
-        if (is_backlog) {
-            MORTAR_TRY(pace_backlog(fiber, consumer.member->member_id(),
-                                    run.sent_bytes - bytes_before, run.sent_count - count_before));
+        if (is_backlog && options_.backlog_pace != nullptr) {
+            consumer.paced_until = options_.backlog_pace->on_delivered(
+                env_.clock.now(), run.sent_bytes - bytes_before, run.sent_count - count_before);
         }
         if (run.has_no_credit || run.exceeds_window) return {};
         env_.scheduler.yield(fiber);
@@ -392,14 +397,14 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
     return {};
 }
 
-Result<void> Dispatcher::pace_backlog(Fiber& fiber, MemberId member_id, std::uint64_t bytes,
-                                      std::uint32_t count) {
-    if (options_.backlog_pace == nullptr) return {};
+// Before the next read and not after the last, because a client may follow a complete PULL with the next one at once.
+Result<void> Dispatcher::wait_for_pace(Fiber& fiber, Subscriber& consumer) {
     const MonoTime now = env_.clock.now();
-    const MonoTime until = options_.backlog_pace->on_delivered(now, bytes, count);
+    const MonoTime until = std::exchange(consumer.paced_until, MonoTime{});
     if (until <= now) return {};
     MORTAR_SOMETIMES(true, "dispatch: a backlog waits for the publishers");
-    if (options_.observer != nullptr) options_.observer->on_paced(member_id, until - now);
+    if (options_.observer != nullptr)
+        options_.observer->on_paced(consumer.member->member_id(), until - now);
     return env_.scheduler.sleep_until(fiber, until);
 }
 

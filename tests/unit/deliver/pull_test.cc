@@ -4,6 +4,7 @@
 #include <set>
 
 #include "core/batch/marker.h"
+#include "core/produce/backlog_pace.h"
 #include "tests/unit/deliver/client.h"
 
 namespace mortar::pull_test {
@@ -35,6 +36,24 @@ TEST(Contract, L4_a_replay_is_delivered_as_what_was_published_first_and_costs_no
     EXPECT_EQ(messages[0].msg.flags, wire::MSG_FLAG_REPLAYED);
     EXPECT_EQ(messages[1].msg.flags, wire::MSG_FLAG_REPLAYED);
     EXPECT_EQ(messages[2].msg.flags, 0);
+}
+
+TEST(Delivery, a_complete_pull_ends_at_once_and_the_next_one_pays_for_its_backlog) {
+    BacklogPace pace;
+    DeliveryBench bench;
+    bench.options.backlog_pace = &pace;
+    bench.kill();  // from now on
+    bench.publish(std::string(1U << 20, 'v'));
+    bench.publish_many(BacklogPace::BACKLOG_COUNT_MIN + 10);
+    Reader client(bench, "g");
+    pace.on_published(bench.node().clock().now(), 1, BacklogPace::BUSY_PUB_COUNT);
+    bench.run_for(BacklogPace::WINDOW);
+    // A MiB costs 16 ms at the lowest rate.
+    EXPECT_EQ(client.pull(client.pull_of(1), milliseconds(5)).size(), 1U);
+    EXPECT_TRUE(client.last.has_value());
+    EXPECT_TRUE(client.pull(client.pull_of(1), milliseconds(5)).empty());
+    bench.run_for(milliseconds(20));
+    EXPECT_EQ(sequences(client.messages()), range(2, 2));
 }
 
 TEST(Delivery, a_pull_that_waits_holds_no_fiber) {

@@ -18,6 +18,8 @@ namespace {
 
 // PUBs that share records cost little each, and a yield between them would give each part a sync of its own.
 constexpr int FRAMES_A_TURN_OF_PUBS = 512;
+// Each message takes an ACK, so a consumer's rate is at most this limit for each commit latency.
+constexpr std::size_t CONSUMER_UNANSWERED_COUNT_MAX = 16384;
 
 }  // namespace
 
@@ -90,6 +92,7 @@ void Connection::read_requests(Fiber& fiber) {
         if (fiber.is_cancelled()) return;  // a full buffer gives frames without a wait
         Result<wire::FrameView> frame = reader.read(fiber, read_limits(reader.frames()));
         if (frame.ok() && connected_ && Op{frame->op} == Op::PUB) {
+            may_only_consume_ = false;
             const Result<void> turn = wait_for_turn(fiber, *frame);
             if (turn.is(ErrorCode::BACKPRESSURE)) frame = turn.error();
         }
@@ -130,7 +133,10 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
 }
 
 bool Connection::has_too_many_unanswered() const {
-    return replies_->unanswered_count() >= UNANSWERED_COUNT_MAX ||
+    // Not for a producer, because deduplication remembers only UNANSWERED_COUNT_MAX of its messages.
+    const bool only_consumes = may_only_consume_ && session_.subscriptions != nullptr;
+    return replies_->unanswered_count() >=
+               (only_consumes ? CONSUMER_UNANSWERED_COUNT_MAX : UNANSWERED_COUNT_MAX) ||
            replies_->unanswered_bytes() >= UNANSWERED_BYTES_MAX;
 }
 
@@ -199,6 +205,7 @@ void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     connected_ = true;
     const wire::Connect connect =
         wire::decode_connect_up_to(frame.payload, wire::WIRE_VERSION_MAX).value();
+    may_only_consume_ = connect.protocol_version > wire::WIRE_VERSION;
     dispatch_.on_connected(connect, std::make_unique<Access>(context_.env, context_.auth, peer_,
                                                              std::move(principal).value(),
                                                              std::string(connect.client_name)));

@@ -78,6 +78,8 @@ class Connection {
     MonoTime connect_deadline_;
     int frames_this_turn_ = 0;
     bool connected_ = false;
+    // It speaks wire version 2, and has sent no PUB.
+    bool may_only_consume_ = false;
     bool has_published_ = false;  // by its latest frame
     bool closing_ = false;        // all that is unanswered is answered, then it ends
     bool aborted_ = false;

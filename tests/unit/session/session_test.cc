@@ -6,6 +6,7 @@
 #include <functional>
 
 #include "core/fiber/deadline.h"
+#include "core/group/member.h"
 #include "core/session/limits.h"
 #include "core/session/server.h"
 #include "io-sim/node.h"
@@ -22,7 +23,9 @@ using wire::Op;
 
 class FakeDelivery : public Delivery {
   public:
-    void handle_sub(Fiber& fiber, Session&, const wire::Sub& sub, Reply reply) override {
+    void handle_sub(Fiber& fiber, Session& session, const wire::Sub& sub, Reply reply) override {
+        if (holds_acks)
+            session.subscriptions = std::make_shared<SessionSubscriptions>(1, session.outbox);
         calls.push_back("sub " + std::string(sub.group));
         while (subs_stalled) {
             if (!unstalled.wait(fiber).ok()) return;
@@ -38,6 +41,7 @@ class FakeDelivery : public Delivery {
         waiting.push_back(std::move(reply));
     }
     void handle_ack(Session&, const wire::Ack& ack, Reply reply) override {
+        if (holds_acks) return held_acks.push_back(std::move(reply));
         calls.push_back("ack " + std::to_string(ack.seq.value));
         reply.error(make_error(ErrorCode::UNKNOWN_DELIVERY, "already settled"));
     }
@@ -91,6 +95,8 @@ class FakeDelivery : public Delivery {
     static constexpr std::uint32_t PUSH_BYTES = 64 * 1024;
     std::vector<std::string> calls;
     std::vector<Reply> waiting;
+    bool holds_acks = false;
+    std::vector<Reply> held_acks;
     int closed_count = 0;
     bool subs_stalled = false;
     Event unstalled;
@@ -571,6 +577,31 @@ TEST_F(SessionTest, R1_stops_reading_at_1024_unanswered_and_goes_on) {
         log().flush();
         for (std::uint64_t seq = 1; seq <= 1500; ++seq)
             EXPECT_EQ(c.read(fiber).pub.sequence, Sequence(seq));
+    });
+}
+
+TEST_F(SessionTest, R1_only_a_consumer_of_version_2_may_have_16384_unanswered) {
+    struct Case {
+        std::uint8_t version;
+        bool publishes;
+        std::size_t unanswered_count;
+    };
+    delivery.holds_acks = true;
+    client([this](Fiber& fiber) {
+        for (const Case& each : {Case{1, false, 1024}, {2, true, 1024}, {2, false, 16384}}) {
+            RawClient c(fiber, clients);
+            c.must_send(fiber, frame_of(wire::Connect{each.version, 0, {}}));
+            c.must_send(fiber, sub_frame("g"));
+            if (each.publishes) c.must_send(fiber, pub_frame(5, 1));
+            sleep(fiber, milliseconds(500));
+            log().flush();
+            ByteVector acks;
+            for (std::size_t i = 0; i < each.unanswered_count + 100; ++i)
+                wire::encode(acks, wire::Ack{});
+            c.must_send(fiber, acks);
+            sleep(fiber, milliseconds(500));
+            EXPECT_EQ(std::exchange(delivery.held_acks, {}).size(), each.unanswered_count);
+        }
     });
 }
 

@@ -246,7 +246,7 @@ MonoTime Consumer::do_due_work(MonoTime now) {
     finish_revokes(now);
     if (sub_.next_renewal <= now) renew_leases(now);
     if (may_pull() && sub_.pull_not_before <= now) pull();
-    const bool may_heartbeat = !sub_.pull_pending && !sub_.heartbeat_pending;
+    const bool may_heartbeat = sub_.pending_pull_count == 0 && !sub_.heartbeat_pending;
     if (may_heartbeat && now - sub_.alive_sent_at >= HEARTBEAT_AFTER) heartbeat();
 
     MonoTime next = sub_.next_renewal;
@@ -256,19 +256,31 @@ MonoTime Consumer::do_due_work(MonoTime now) {
     for (const auto& [partition, revoke] : sub_.revoking)
         next = std::min(next, revoke.deadline);
     if (may_pull()) next = std::min(next, sub_.pull_not_before);
-    if (!sub_.pull_pending && !sub_.heartbeat_pending)
+    if (sub_.pending_pull_count == 0 && !sub_.heartbeat_pending)
         next = std::min(next, sub_.alive_sent_at + HEARTBEAT_AFTER);
     return next;
 }
 
+std::size_t Consumer::free_credit_count() const {
+    const std::size_t used = sub_.held.count() - sub_.settling_count;
+    return options_.credit_count - std::min<std::size_t>(used, options_.credit_count);
+}
+
 bool Consumer::has_credit() const {
-    return sub_.held.count() - sub_.settling_count < options_.credit_count &&
+    return free_credit_count() > 0 &&
            sub_.held.bytes() - sub_.settling_bytes < options_.credit_bytes;
 }
 
 bool Consumer::may_pull() const {
-    return !sub_.pull_pending && !closing_ && has_credit() &&
+    return (sub_.pending_pull_count == 0 || may_pull_early()) && !closing_ && has_credit() &&
            sub_.settling_count < SETTLING_COUNT_MAX && queue_.size() < prefetch_count_;
+}
+
+// The response to a PULL comes only after every earlier ACK is committed. Waiting for it would limit the consumer to two
+// windows for each commit latency. A PULL that has brought max_msgs messages is over, so the next one can follow.
+bool Consumer::may_pull_early() const {
+    return sub_.pull_complete_at && stats_.received >= *sub_.pull_complete_at &&
+           free_credit_count() * 2 >= options_.credit_count;
 }
 
 // contract C1, C2, C3: the window bounds what comes.
@@ -280,24 +292,34 @@ void Consumer::pull() {
     pull.membership_epoch = sub_.membership_epoch;
     pull.assignment_epoch = sub_.assignment_epoch;
     pull.ownership_epochs = wire::OwnershipEpochs(packed);
-    if (prefetch_count_ < options_.credit_count)
+    sub_.pull_complete_at.reset();
+    if (prefetch_count_ < options_.credit_count) {
         pull.max_msgs = static_cast<std::uint16_t>(prefetch_count_ - queue_.size());
+    } else if (sub_.settling_count > 0) {
+        pull.max_msgs = static_cast<std::uint16_t>(free_credit_count());
+        sub_.pull_complete_at = stats_.received + pull.max_msgs;
+    }
     pull.wait_ms = options_.poll_wait_ms;
     pull.min_bytes = 1;
-    sub_.pull_pending = true;
+    const bool is_early = sub_.pending_pull_count > 0;
+    MORTAR_SOMETIMES(is_early, "consumer: a PULL is sent before the previous one's response");
+    ++sub_.pending_pull_count;
     sub_.pulled_at = env_.clock.now();
     sub_.alive_sent_at = sub_.pulled_at;
     sub_.received_before_pull = stats_.received;
-    link_.send(wire::Op::PULL, encoded(pull),
-               in_session([this](Result<ByteSpan> answer) { on_pulled(answer); }), {},
-               milliseconds(options_.poll_wait_ms));
+    link_.send(wire::Op::PULL, encoded(pull), in_session([this, is_early](Result<ByteSpan> answer) {
+                   on_pulled(answer, is_early);
+               }),
+               {}, milliseconds(options_.poll_wait_ms));
 }
 
-void Consumer::on_pulled(const Result<ByteSpan>& answer) {
-    sub_.pull_pending = false;
+void Consumer::on_pulled(const Result<ByteSpan>& answer, bool was_early) {
+    --sub_.pending_pull_count;
     sub_.alive_sent_at = env_.clock.now();  // a waiting PULL is a sign of life until it ends
     work_.notify_one();
     if (!link_.is_up()) return;
+    // Older brokers keep a complete PULL open while they pace a backlog.
+    if (was_early && answer.is(ErrorCode::MAX_WAITING_PULLS)) return;
     sub_.lacks_credit = answer.is(ErrorCode::NO_CREDIT);
     if (!answer.ok()) {
         on_pull_refused(answer.error());

@@ -42,8 +42,8 @@ inline constexpr Duration REVOKE_GRACE = seconds(3);
 inline constexpr Duration REVOKE_MARGIN = seconds(10);
 // close waits so long for acks on their way.
 inline constexpr Duration CLOSE_PATIENCE = seconds(3);
-// Past so many unanswered requests a broker stops reading (contract R1): what is fetched behind them would only wait.
-inline constexpr std::size_t SETTLING_COUNT_MAX = 1024;
+// No PULL is sent while so many ACKs and NACKs await their commit, so that the broker keeps reading heartbeats (guarantee R1).
+inline constexpr std::size_t SETTLING_COUNT_MAX = 4096;
 // Acks that the broker has not confirmed are remembered up to so many; the oldest positions go first.
 inline constexpr std::size_t UNCONFIRMED_ACKS_MAX = 65'536;
 inline constexpr std::uint32_t WINDOW_BYTES_MAX = 512 * 1024 * 1024;
@@ -168,7 +168,9 @@ class Consumer : private LinkHandler {
         Holdings held;                              // partitions: ASSIGN acked, REVOKE not
         std::map<PartitionIndex, Revoke> revoking;  // owned still
         MonoTime alive_sent_at;  // when the broker was last told that this member lives
-        bool pull_pending = false;
+        std::size_t pending_pull_count = 0;
+        // The value of stats_.received at which the latest PULL has brought all that it asked for.
+        std::optional<std::uint64_t> pull_complete_at;
         bool heartbeat_pending = false;
         MonoTime pulled_at;
         std::uint64_t received_before_pull = 0;
@@ -203,10 +205,12 @@ class Consumer : private LinkHandler {
     bool may_subscribe_later(ErrorCode code) const;
     void fail(Error why);
 
+    std::size_t free_credit_count() const;
     bool has_credit() const;
     bool may_pull() const;
+    bool may_pull_early() const;
     void pull();
-    void on_pulled(const Result<ByteSpan>& answer);
+    void on_pulled(const Result<ByteSpan>& answer, bool was_early);
     void on_pull_refused(const Error& error);
     void grow_window();
     void heartbeat();

@@ -297,6 +297,8 @@ const std::vector<RareEvent>& rare_events() {
          "a message is held for longer than a lease"},
         {NONE, "consumer: a message came again while it was held",
          "a stall outlasted its lease, and the copy is not queued"},
+        {BOTH, "consumer: a PULL is sent before the previous one's response",
+         "that response waits for the commit of earlier ACKs"},
         {BOTH, "consumer: what it had settled came again",
          "the client library answers for the application"},
         {BOTH, "burial: an intent outlived its leader",

@@ -333,7 +333,7 @@ const readSubscription = (result) => ({
 const memberRequest = (op, tailBytes, member) =>
   new FrameWriter(op, 18 + tailBytes).u16(member.id).bytes(member.memberId).u32(member.membershipEpoch).u32(member.assignmentEpoch);
 
-const pullFrame = (member, maxBytes, waitMs) => memberRequest(Op.PULL, 14, member).u16(0).u16(0).u32(maxBytes).u16(waitMs).u32(1).frame;
+const pullFrame = (member, maxCount, maxBytes, waitMs) => memberRequest(Op.PULL, 14, member).u16(0).u16(maxCount).u32(maxBytes).u16(waitMs).u32(1).frame;
 
 const heartbeatFrame = (member, state) => memberRequest(Op.HEARTBEAT, 1, member).u8(state).frame;
 
@@ -1546,6 +1546,7 @@ class Deliveries {
   #unsettled = new Map();
   #busy = new Set(); // in the application's hands, or being settled
   #abandoned = [];
+  settlingCount = 0; // ACKs and NACKs that await their outcome
 
   constructor(connection, terms, onSettled) {
     this.#connection = connection;
@@ -1643,6 +1644,7 @@ class Deliveries {
 
   async #sendSettlement(delivery, nackReason) {
     const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason);
+    this.settlingCount += 1;
     let error = await this.#connection.call(frame);
     for (let failures = 1; error?.isRetryable; ++failures) {
       await this.#connection.pause(backoffMs(failures));
@@ -1652,6 +1654,7 @@ class Deliveries {
     if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
     else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
     this.#busy.delete(delivery);
+    this.settlingCount -= 1;
     this.#onSettled();
     return isSettled;
   }
@@ -1665,6 +1668,7 @@ const HEARTBEAT_AFTER_MS = 3000;
 const RENEWALS_PER_LEASE = 6;
 const PULL_WAIT_MS = 2000;
 const PULL_BYTES_MAX = 2 * 1024 * 1024; // a NOTICE behind these bytes must be confirmed within 10 s, also on a slow link
+const SETTLING_COUNT_MAX = 4096; // so that the broker keeps reading heartbeats
 const EMPTY_PULL_PAUSE_MS = 50;
 const REVOKE_WAIT_WITHOUT_RENEWAL_MS = 3000;
 const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the broker stops waiting for that
@@ -1682,7 +1686,7 @@ class Subscription {
   #stopTicking;
   #owned = new Set();
   #revoking = new Map();
-  #isPulling = false;
+  #latestPull = null; // until its response; completeAt is the value of #receivedCount at which it has brought all its messages
   #isDraining = false;
   #pullFailures = 0;
   #receivedCount = 0;
@@ -1751,16 +1755,23 @@ class Subscription {
 
   // Asks for messages when the queue is empty or half of the credit is free.
   pull() {
-    const { queuedCount, unsettledCount } = this.deliveries;
-    const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && unsettledCount > this.#credit / 2);
-    if (isFull || this.#isPulling || this.#isDraining) return;
-    this.#isPulling = true;
+    const { queuedCount, unsettledCount, settlingCount } = this.deliveries;
+    const isHalfFree = unsettledCount <= this.#credit / 2;
+    const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;
-    this.#connection.send(pullFrame(this.#member, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
+    // The response to a PULL comes only after every earlier ACK is committed. One that has brought all its messages is over.
+    const isPulling = this.#latestPull && !(receivedBefore >= this.#latestPull.completeAt && isHalfFree);
+    if (isFull || isPulling || this.#isDraining) return;
+    const maxCount = settlingCount > 0 ? this.#credit - unsettledCount : 0;
+    const pull = (this.#latestPull = { completeAt: maxCount ? receivedBefore + maxCount : Infinity });
+    this.#connection.send(pullFrame(this.#member, maxCount, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
+      if (pull !== this.#latestPull) return; // the response to the latest one decides
+      pull.completeAt = Infinity; // no other starts during a pause
       // Any later request ends a PULL early. If there was none, the broker does not wait and must not be asked in a busy loop.
       const isIdle = this.#receivedCount === receivedBefore && this.#connection.sentAt === sentAt && now() - sentAt < EMPTY_PULL_PAUSE_MS;
       const isOutOfCredit = error?.name === "NO_CREDIT"; // the next settlement or tick pulls again
-      if (error && !isOutOfCredit) {
+      // Older brokers refuse one that follows a complete PULL while they pace a backlog.
+      if (error && !isOutOfCredit && error.name !== "MAX_WAITING_PULLS") {
         // That is how the broker reports an offline partition.
         if (error.name === "QUORUM_LOST" && this.#pullFailures === 0) this.#onWaiting(error);
         this.#onRefused(error);
@@ -1769,7 +1780,7 @@ class Subscription {
         this.#pullFailures = 0;
         if (isIdle) await this.#connection.pause(EMPTY_PULL_PAUSE_MS);
       }
-      this.#isPulling = false;
+      this.#latestPull = null;
       if (!isOutOfCredit) this.pull();
     }, PULL_WAIT_MS);
     const { sentAt } = this.#connection;

@@ -131,8 +131,8 @@ export const readSubscription = (result) => ({
 const memberRequest = (op, tailBytes, member) =>
   new FrameWriter(op, 18 + tailBytes).u16(member.id).bytes(member.memberId).u32(member.membershipEpoch).u32(member.assignmentEpoch);
 
-/** @type {(member: Member, maxBytes: number, waitMs: number) => Uint8Array} */
-export const pullFrame = (member, maxBytes, waitMs) => memberRequest(Op.PULL, 14, member).u16(0).u16(0).u32(maxBytes).u16(waitMs).u32(1).frame;
+/** @type {(member: Member, maxCount: number, maxBytes: number, waitMs: number) => Uint8Array} */
+export const pullFrame = (member, maxCount, maxBytes, waitMs) => memberRequest(Op.PULL, 14, member).u16(0).u16(maxCount).u32(maxBytes).u16(waitMs).u32(1).frame;
 
 /** @type {(member: Member, state: number) => Uint8Array} */
 export const heartbeatFrame = (member, state) => memberRequest(Op.HEARTBEAT, 1, member).u8(state).frame;

@@ -9,6 +9,7 @@ const HEARTBEAT_AFTER_MS = 3000;
 const RENEWALS_PER_LEASE = 6;
 const PULL_WAIT_MS = 2000;
 const PULL_BYTES_MAX = 2 * 1024 * 1024; // a NOTICE behind these bytes must be confirmed within 10 s, also on a slow link
+const SETTLING_COUNT_MAX = 4096; // so that the broker keeps reading heartbeats
 const EMPTY_PULL_PAUSE_MS = 50;
 const REVOKE_WAIT_WITHOUT_RENEWAL_MS = 3000;
 const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the broker stops waiting for that
@@ -29,7 +30,8 @@ export class Subscription {
   #owned = new Set();
   /** @type {Map<number, { notice: import("./protocol.js").Notice, deadline: number }>} */
   #revoking = new Map();
-  #isPulling = false;
+  /** @type {{ completeAt: number } | null} */
+  #latestPull = null; // until its response; completeAt is the value of #receivedCount at which it has brought all its messages
   #isDraining = false;
   #pullFailures = 0;
   #receivedCount = 0;
@@ -108,16 +110,23 @@ export class Subscription {
 
   // Asks for messages when the queue is empty or half of the credit is free.
   pull() {
-    const { queuedCount, unsettledCount } = this.deliveries;
-    const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && unsettledCount > this.#credit / 2);
-    if (isFull || this.#isPulling || this.#isDraining) return;
-    this.#isPulling = true;
+    const { queuedCount, unsettledCount, settlingCount } = this.deliveries;
+    const isHalfFree = unsettledCount <= this.#credit / 2;
+    const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;
-    this.#connection.send(pullFrame(this.#member, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
+    // The response to a PULL comes only after every earlier ACK is committed. One that has brought all its messages is over.
+    const isPulling = this.#latestPull && !(receivedBefore >= this.#latestPull.completeAt && isHalfFree);
+    if (isFull || isPulling || this.#isDraining) return;
+    const maxCount = settlingCount > 0 ? this.#credit - unsettledCount : 0;
+    const pull = (this.#latestPull = { completeAt: maxCount ? receivedBefore + maxCount : Infinity });
+    this.#connection.send(pullFrame(this.#member, maxCount, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
+      if (pull !== this.#latestPull) return; // the response to the latest one decides
+      pull.completeAt = Infinity; // no other starts during a pause
       // Any later request ends a PULL early. If there was none, the broker does not wait and must not be asked in a busy loop.
       const isIdle = this.#receivedCount === receivedBefore && this.#connection.sentAt === sentAt && now() - sentAt < EMPTY_PULL_PAUSE_MS;
       const isOutOfCredit = error?.name === "NO_CREDIT"; // the next settlement or tick pulls again
-      if (error && !isOutOfCredit) {
+      // Older brokers refuse one that follows a complete PULL while they pace a backlog.
+      if (error && !isOutOfCredit && error.name !== "MAX_WAITING_PULLS") {
         // That is how the broker reports an offline partition.
         if (error.name === "QUORUM_LOST" && this.#pullFailures === 0) this.#onWaiting(error);
         this.#onRefused(error);
@@ -126,7 +135,7 @@ export class Subscription {
         this.#pullFailures = 0;
         if (isIdle) await this.#connection.pause(EMPTY_PULL_PAUSE_MS);
       }
-      this.#isPulling = false;
+      this.#latestPull = null;
       if (!isOutOfCredit) this.pull();
     }, PULL_WAIT_MS);
     const { sentAt } = this.#connection;

@@ -80,6 +80,10 @@ class Proxy:
         self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
 
+    def rewrite_from_broker(self, _connection, data):
+        """For subclasses: returns what the client gets in place of these bytes."""
+        return data
+
     def _accept(self):
         while True:
             try:
@@ -128,6 +132,8 @@ class Proxy:
                     break
                 if (self.refuses_version_2 or connection.is_old) and source is connection.client:
                     data = spoil_version(data)
+                if source is connection.server:
+                    data = self.rewrite_from_broker(connection, data)
                 if self.bytes_per_second:
                     time.sleep(len(data) / self.bytes_per_second)
                 target.sendall(data)

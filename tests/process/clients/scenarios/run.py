@@ -16,7 +16,8 @@ from world import SCENARIOS, World
 
 FAILURE_CHARACTERS_MAX = 400
 
-for module in ("publishing", "consuming", "connections", "properties", "reading", "administration", "old_brokers", "tls", "tokens"):
+for module in ("publishing", "consuming", "slow_commits", "connections", "properties", "reading", "administration", "old_brokers",
+               "tls", "tokens"):
     importlib.import_module(module)
 
 

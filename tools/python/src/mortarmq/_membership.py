@@ -33,7 +33,7 @@ PULL_WAIT_SECONDS = 2.0  # no longer than any other response may take
 _PREFETCH_BYTES = 2 << 20
 _EMPTY_PULL_SECONDS = 0.02  # for a broker whose poll_max_wait_ms is 0
 _KEEPALIVE_SECONDS = 3.0
-_SETTLING_MAX = 512
+_SETTLING_MAX = 4096  # so that the broker keeps reading heartbeats
 _REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
 _REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
 _VERSION_RETRIES = 16  # a load balancer may choose an old node many times in a row
@@ -61,7 +61,9 @@ class Membership:
         self.subscription: Subscription | None = None
         self.has_reached_leader = self._has_joined = self._is_upgrading = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
-        self.is_leaving = self._is_joining = self._is_pulling = self._is_pull_empty = False
+        self.is_leaving = self._is_joining = self._is_pull_empty = False
+        self._pending_pulls = 0
+        self._outstanding_messages = 0  # which the latest PULL may still bring
         self._revoked: dict[int, tuple[Notice, float]] = {}
         self._topic_id: int | None = None  # from the first subscription on
         self._first_delivery_id = math.inf  # of this subscription
@@ -75,14 +77,18 @@ class Membership:
 
     def pull(self, wanted: int, wait: float) -> None:
         """Fetches up to the prefetch limit, or for `wanted` waiting receives."""
-        if not self.subscription or self.is_leaving or self._is_pulling or len(self.settler.pending) >= _SETTLING_MAX:
+        if not self.subscription or self.is_leaving or len(self.settler.pending) >= _SETTLING_MAX:
+            return
+        # The response to a PULL comes only after every earlier ACK is committed. One that has brought all its messages is over.
+        if self._pending_pulls and (self._outstanding_messages or not self.settler.pending):
             return
         # A 0.1.0 broker would let the leases of prefetched messages expire.
         target = max(wanted, self._options.prefetch if self.subscription.lease else 0)
         queued = len(self.holdings.queue)
         if target and queued <= (target - 1) // 2 and self.holdings.queued_bytes < _PREFETCH_BYTES and self._loop.is_due(self._retry_at):
-            self._is_pulling, self._is_pull_empty, self._sent_at = True, True, self._loop.now
-            frame = encode_pull(self.subscription, min(target - queued, 0xFFFF), _PREFETCH_BYTES, wait)
+            self._pending_pulls += 1
+            self._outstanding_messages, self._is_pull_empty, self._sent_at = min(target - queued, 0xFFFF), True, self._loop.now
+            frame = encode_pull(self.subscription, self._outstanding_messages, _PREFETCH_BYTES, wait)
             self.link.send(frame, self._on_pulled, (self._loop.now + min(wait, _EMPTY_PULL_SECONDS), self.link.queued_bytes + len(frame)))
 
     def maintain(self, is_wanted: bool) -> None:
@@ -121,6 +127,7 @@ class Membership:
             return
         if op == MSG:
             message, self._is_pull_empty = decode_message(payload), False
+            self._outstanding_messages -= 1
             self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
             if message.partition not in self._revoked:
                 self.holdings.add(message)
@@ -146,7 +153,8 @@ class Membership:
 
     def reset(self) -> None:
         self.subscription = None
-        self.is_leaving = self._is_joining = self._is_pulling = False
+        self.is_leaving = self._is_joining = False
+        self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
         self._revoked.clear()
         self.assignment.revoke_all()
@@ -219,7 +227,10 @@ class Membership:
         self._on_trouble(error, not may_pass)
 
     def _on_pulled(self, context: tuple[float, int], response: Response) -> None:
-        self._is_pulling = False
+        self._pending_pulls -= 1
+        # The response to the latest PULL decides. Older brokers refuse one that follows a complete PULL while they pace a backlog.
+        if self._pending_pulls or (isinstance(response, Refused) and response.name == "MAX_WAITING_PULLS"):
+            return
         if isinstance(response, bytes):
             self.pulled_at, self._failures = self._loop.now, 0
             if self._is_pull_empty and self.link.queued_bytes == context[1]:  # no later request cut it short

@@ -1,0 +1,60 @@
+"""Scenarios in which the responses to ACKs are late, as they are when the cluster is overloaded."""
+
+import struct
+
+from proxy import OK, Proxy
+from world import numbers, scenario
+
+ACK, ERR, MSG, PULL = 5, 8, 10, 11
+MAX_WAITING_PULLS = struct.pack(">IBHBH", 6, ERR, 0x27, PULL, 0)
+MESSAGE_COUNT = 3000
+
+
+class SlowCommitProxy(Proxy):
+    """Holds back the first response to an ACK and all behind it, until it has passed MESSAGE_COUNT messages."""
+
+    def __init__(self, target, refuses_early_pulls):
+        super().__init__(target)
+        self.refuses_early_pulls = refuses_early_pulls
+        self.unread, self.held, self.message_count = {}, [], 0
+
+    def rewrite_from_broker(self, connection, data):
+        data, passed = self.unread.get(connection, b"") + data, []
+        while len(data) >= 4 and len(data) >= (size := 4 + int.from_bytes(data[:4])):
+            passed += self.take_frame(data[:size])
+            data = data[size:]
+        self.unread[connection] = data
+        return b"".join(passed)
+
+    def take_frame(self, frame):
+        if frame[4] == MSG:
+            self.message_count += 1
+            return [frame, *self.release()] if self.message_count == MESSAGE_COUNT else [frame]
+        if self.message_count < MESSAGE_COUNT and (self.held or frame[4:6] == bytes([OK, ACK])):
+            self.held.append(frame)
+            return []
+        return [frame]
+
+    def release(self):
+        early_pulls = [index for index, frame in enumerate(self.held) if frame[4:6] == bytes([OK, PULL])][1:]
+        for index in early_pulls if self.refuses_early_pulls else ():
+            self.held[index] = MAX_WAITING_PULLS
+        return self.held
+
+
+@scenario(current_broker=False, older_broker=True)
+def consumer_does_not_wait_for_commits(world, refuses_early_pulls):
+    if world.websocket or world.tls:
+        world.notes.append("not applicable: the proxy reads plain frames")
+        return
+    world.start()
+    world.fill(*numbers(MESSAGE_COUNT + 1000))
+    proxy = SlowCommitProxy(world.nodes[0].address, refuses_early_pulls)
+    world.callback(proxy.close)
+    consumer = world.consumer(proxy.address)
+    consumer.expect("message")
+    connection_count = proxy.accepted
+    world.expect_group(acknowledged=MESSAGE_COUNT + 1000)
+    consumer.expect("message", MESSAGE_COUNT + 1000)
+    assert consumer.received() == numbers(MESSAGE_COUNT + 1000)
+    assert proxy.accepted == connection_count, "the consumer stalled or left, and connected again"

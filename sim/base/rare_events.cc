@@ -17,6 +17,7 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "log: its truncation points are lost", "the replica becomes uncertain"},
         {NONE, "observer: a reused journal file lost its head before its rename",
          "its rounds still count as synced"},
+        {NONE, "observer: a ledger file holds another log's record", "it counts for no entry"},
         {NONE, "observer: the journal masks a corrupt segment", "the run waits for the repair"},
         {NONE, "peer: the cluster id changes during a handshake", "the peers connect again"},
         {NONE, "log: it may end with truncated records", "its checkpoint is lost"},

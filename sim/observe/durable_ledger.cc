@@ -1,6 +1,8 @@
 #include "sim/observe/durable_ledger.h"
 
 #include <algorithm>
+#include <optional>
+#include <vector>
 
 #include "core/base/assert.h"
 #include "core/base/bytes.h"
@@ -12,16 +14,25 @@ namespace {
 
 constexpr const char* LEDGER_DIRECTORY = "topics/65535";
 
+// The same entry for `count` sequences in a row.
+struct EntryRun {
+    model::LedgerEntry first;
+    std::uint64_t count = 1;
+};
+
 // Skips DELIVER and CURSOR. A SKIP is one entry, at its first sequence.
-template <class OnEntry>
-void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
+// Nothing if the value is no ledger record: a misdirected write can put another log's records into the ledger's files.
+std::optional<std::vector<EntryRun>> parse_ledger_record(ByteSpan value) {
     using enum model::LedgerEntry::Type;
+    constexpr std::uint8_t VERSION = 1;
     constexpr std::uint8_t CURSOR = 7;
     constexpr std::uint8_t EXPIRED_LONG = 10;
     ByteReader reader(value);
-    (void)reader.u8();  // version
+    if (reader.u8() != VERSION) return std::nullopt;
+    std::vector<EntryRun> runs;
     while (!reader.failed() && !reader.finished()) {
         const std::uint8_t type = reader.u8();
+        if (type == 0 || type > EXPIRED_LONG) return std::nullopt;
         model::LedgerEntry entry;
         entry.group = reader.u16();
         entry.partition = reader.u16();
@@ -47,9 +58,10 @@ void parse_ledger_record(ByteSpan value, const OnEntry& on_entry) {
             entry.failures = reader.u16();
             entry.next = static_cast<model::Next>(reader.u8());
         }
-        for (std::uint64_t i = 0; i < count && !reader.failed(); ++i, ++entry.sequence)
-            on_entry(entry);
+        runs.push_back({entry, count});
     }
+    if (reader.failed()) return std::nullopt;
+    return runs;
 }
 
 }  // namespace
@@ -102,8 +114,13 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
 }
 
 void DurableLedger::Disk::add(std::uint32_t leader_epoch, ByteSpan record) {
-    parse_ledger_record(
-        record, [&](const model::LedgerEntry& entry) { entries.emplace(leader_epoch, entry); });
+    const std::optional<std::vector<EntryRun>> runs = parse_ledger_record(record);
+    MORTAR_SOMETIMES(!runs, "observer: a ledger file holds another log's record");
+    if (!runs) return;
+    for (auto [entry, count] : *runs) {
+        for (; count > 0; --count, ++entry.sequence)
+            entries.emplace(leader_epoch, entry);
+    }
 }
 
 void DurableLedger::Disk::add(const SalvagedRecords& salvaged, std::uint64_t leader_epoch) {

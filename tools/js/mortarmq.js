@@ -1546,7 +1546,7 @@ class Deliveries {
   #unsettled = new Map();
   #busy = new Set(); // in the application's hands, or being settled
   #abandoned = [];
-  settlingCount = 0; // ACKs and NACKs that await their outcome
+  #settlingCount = 0; // ACKs and NACKs that await their outcome
 
   constructor(connection, terms, onSettled) {
     this.#connection = connection;
@@ -1556,6 +1556,7 @@ class Deliveries {
 
   get queuedCount() { return this.#queue.length; }
   get unsettledCount() { return this.#unsettled.size; }
+  get settlingCount() { return this.#settlingCount; }
 
   // Queues a message. If the application has acknowledged it before, it is returned to be settled instead.
   add(frame, acknowledged) {
@@ -1644,7 +1645,7 @@ class Deliveries {
 
   async #sendSettlement(delivery, nackReason) {
     const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason);
-    this.settlingCount += 1;
+    this.#settlingCount += 1;
     let error = await this.#connection.call(frame);
     for (let failures = 1; error?.isRetryable; ++failures) {
       await this.#connection.pause(backoffMs(failures));
@@ -1654,7 +1655,7 @@ class Deliveries {
     if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
     else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
     this.#busy.delete(delivery);
-    this.settlingCount -= 1;
+    this.#settlingCount -= 1;
     this.#onSettled();
     return isSettled;
   }

@@ -23,7 +23,7 @@ export class Deliveries {
   #busy = new Set(); // in the application's hands, or being settled
   /** @type {{ frame: import("./protocol.js").MessageFrame, dueAt: number }[]} */
   #abandoned = [];
-  settlingCount = 0; // ACKs and NACKs that await their outcome
+  #settlingCount = 0; // ACKs and NACKs that await their outcome
 
   /**
    * @param {import("./connection.js").Connection} connection
@@ -38,6 +38,7 @@ export class Deliveries {
 
   get queuedCount() { return this.#queue.length; }
   get unsettledCount() { return this.#unsettled.size; }
+  get settlingCount() { return this.#settlingCount; }
 
   /**
    * Queues a message. If the application has acknowledged it before, it is returned to be settled instead.
@@ -139,7 +140,7 @@ export class Deliveries {
   /** @type {(delivery: Delivery, nackReason: number | null) => Promise<boolean>} */
   async #sendSettlement(delivery, nackReason) {
     const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason);
-    this.settlingCount += 1;
+    this.#settlingCount += 1;
     let error = await this.#connection.call(frame);
     for (let failures = 1; error?.isRetryable; ++failures) {
       await this.#connection.pause(backoffMs(failures));
@@ -149,7 +150,7 @@ export class Deliveries {
     if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
     else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
     this.#busy.delete(delivery);
-    this.settlingCount -= 1;
+    this.#settlingCount -= 1;
     this.#onSettled();
     return isSettled;
   }

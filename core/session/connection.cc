@@ -133,7 +133,7 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
 }
 
 bool Connection::has_too_many_unanswered() const {
-    // Not for a producer, because deduplication remembers only UNANSWERED_COUNT_MAX of its messages.
+    // A producer keeps the lower limit, which is within its deduplication window.
     const bool only_consumes = may_only_consume_ && session_.subscriptions != nullptr;
     return replies_->unanswered_count() >=
                (only_consumes ? CONSUMER_UNANSWERED_COUNT_MAX : UNANSWERED_COUNT_MAX) ||

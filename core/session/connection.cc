@@ -18,8 +18,6 @@ namespace {
 
 // PUBs that share records cost little each, and a yield between them would give each part a sync of its own.
 constexpr int FRAMES_A_TURN_OF_PUBS = 512;
-// Each message takes an ACK, so a consumer's rate is at most this limit for each commit latency.
-constexpr std::size_t CONSUMER_UNANSWERED_COUNT_MAX = 16384;
 
 }  // namespace
 

@@ -131,7 +131,7 @@ class Replay {
         await this.#join(connection);
         continue;
       }
-      await call(connection, pullFrame(this.#member, PULL_BYTES, PAUSE_MS), undefined, PAUSE_MS).catch((/** @type {MortarError} */ error) => {
+      await call(connection, pullFrame(this.#member, 0, PULL_BYTES, PAUSE_MS), undefined, PAUSE_MS).catch((/** @type {MortarError} */ error) => {
         if (error.name !== "NO_CREDIT") throw error;
         throw refusal("more than 65,535 dead letters, or 256 MiB, wait before this one: replay or purge older ones first");
       });

@@ -80,6 +80,21 @@ class Handlers(BrokerTest):
         """, stderr=subprocess.PIPE)
         self.assertIn("may lose messages", process.communicate(timeout=WAIT_SECONDS)[1])
 
+    def test_no_handler_starts_after_a_close_that_interrupts_the_receive(self):
+        self.fill("a")
+        consumer, handled = self.client.consume("t", "g"), []
+        receive = consumer.receive
+
+        def interrupted_receive():
+            message = receive()
+            consumer.close()  # as a signal handler does
+            return message
+
+        consumer.receive = interrupted_receive
+        consumer.run(handled.append)
+        self.assertEqual(handled, [])
+        self.world.expect_group(acknowledged=0, dead_letters=0, not_yet_settled=1)
+
     def test_a_handler_closes_another_consumer_completely(self):
         self.fill("a")
 

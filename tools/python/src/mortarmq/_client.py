@@ -260,6 +260,8 @@ class Consumer(BaseConsumer):
         """
         for message in self:
             with HandlerScope(self._handle.member):
+                if self._handle.member.is_closed:
+                    continue  # a signal handler closed it during the receive, and the group has the message back
                 try:
                     _check_not_awaitable("the handler", handler(message))
                 except BaseException as error:

@@ -1545,6 +1545,7 @@ class Deliveries {
   #queue = [];
   #unsettled = new Map();
   #busy = new Set(); // in the application's hands, or being settled
+  #busyCounts = new Map(); // by partition
   #abandoned = [];
   #settlingCount = 0; // ACKs and NACKs that await their outcome
 
@@ -1579,7 +1580,7 @@ class Deliveries {
   take() {
     const delivery = this.#queue.shift();
     if (!delivery) return null;
-    this.#busy.add(delivery);
+    this.#setBusy(delivery, true);
     if (this.#terms.isRenewed) delivery.leasedAt = now();
     // If the process dies, the broker blames the marked messages and the lowest of each partition. One that has been here
     // before may be what kills it, so it is marked at once.
@@ -1591,7 +1592,7 @@ class Deliveries {
   settle(delivery, nackReason) {
     if (this.#unsettled.get(delivery.name) !== delivery) return (delivery.settled = Promise.resolve(false));
     this.#unsettled.delete(delivery.name);
-    this.#busy.add(delivery);
+    this.#setBusy(delivery, true);
     return (delivery.settled = this.#sendSettlement(delivery, nackReason));
   }
 
@@ -1605,7 +1606,7 @@ class Deliveries {
     }
   }
 
-  isBusyWith(partition) { return [...this.#busy].some(({ frame }) => frame.partition === partition); }
+  isBusyWith(partition) { return Boolean(this.#busyCounts.get(partition)); }
 
   unqueue(partition) { this.#queue = this.#queue.filter(({ frame }) => frame.partition !== partition); }
 
@@ -1613,7 +1614,7 @@ class Deliveries {
     for (const delivery of this.#unsettled.values()) {
       if (delivery.frame.partition !== partition) continue;
       this.#unsettled.delete(delivery.name);
-      this.#busy.delete(delivery);
+      this.#setBusy(delivery, false);
     }
   }
 
@@ -1638,6 +1639,14 @@ class Deliveries {
     }
   }
 
+  #setBusy(delivery, isBusy) {
+    if (this.#busy.has(delivery) === isBusy) return;
+    if (isBusy) this.#busy.add(delivery);
+    else this.#busy.delete(delivery);
+    const { partition } = delivery.frame;
+    this.#busyCounts.set(partition, (this.#busyCounts.get(partition) ?? 0) + (isBusy ? 1 : -1));
+  }
+
   // Heartbeats would renew a message whose settlement was refused for ever, so it is NACKed after one lease.
   #abandon(frame) {
     if (this.#terms.isRenewed) this.#abandoned.push({ frame, dueAt: now() + this.#terms.leaseMs });
@@ -1654,7 +1663,7 @@ class Deliveries {
     const isSettled = !error || error.name === "UNKNOWN_DELIVERY";
     if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
     else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
-    this.#busy.delete(delivery);
+    this.#setBusy(delivery, false);
     this.#settlingCount -= 1;
     this.#onSettled();
     return isSettled;

@@ -21,6 +21,8 @@ export class Deliveries {
   #unsettled = new Map();
   /** @type {Set<Delivery>} */
   #busy = new Set(); // in the application's hands, or being settled
+  /** @type {Map<number, number>} */
+  #busyCounts = new Map(); // by partition
   /** @type {{ frame: import("./protocol.js").MessageFrame, dueAt: number }[]} */
   #abandoned = [];
   #settlingCount = 0; // ACKs and NACKs that await their outcome
@@ -65,7 +67,7 @@ export class Deliveries {
   take() {
     const delivery = this.#queue.shift();
     if (!delivery) return null;
-    this.#busy.add(delivery);
+    this.#setBusy(delivery, true);
     if (this.#terms.isRenewed) delivery.leasedAt = now();
     // If the process dies, the broker blames the marked messages and the lowest of each partition. One that has been here
     // before may be what kills it, so it is marked at once.
@@ -81,7 +83,7 @@ export class Deliveries {
   settle(delivery, nackReason) {
     if (this.#unsettled.get(delivery.name) !== delivery) return (delivery.settled = Promise.resolve(false));
     this.#unsettled.delete(delivery.name);
-    this.#busy.add(delivery);
+    this.#setBusy(delivery, true);
     return (delivery.settled = this.#sendSettlement(delivery, nackReason));
   }
 
@@ -96,7 +98,7 @@ export class Deliveries {
   }
 
   /** @param {number} partition */
-  isBusyWith(partition) { return [...this.#busy].some(({ frame }) => frame.partition === partition); }
+  isBusyWith(partition) { return Boolean(this.#busyCounts.get(partition)); }
 
   /** @param {number} partition */
   unqueue(partition) { this.#queue = this.#queue.filter(({ frame }) => frame.partition !== partition); }
@@ -106,7 +108,7 @@ export class Deliveries {
     for (const delivery of this.#unsettled.values()) {
       if (delivery.frame.partition !== partition) continue;
       this.#unsettled.delete(delivery.name);
-      this.#busy.delete(delivery);
+      this.#setBusy(delivery, false);
     }
   }
 
@@ -131,6 +133,15 @@ export class Deliveries {
     }
   }
 
+  /** @type {(delivery: Delivery, isBusy: boolean) => void} */
+  #setBusy(delivery, isBusy) {
+    if (this.#busy.has(delivery) === isBusy) return;
+    if (isBusy) this.#busy.add(delivery);
+    else this.#busy.delete(delivery);
+    const { partition } = delivery.frame;
+    this.#busyCounts.set(partition, (this.#busyCounts.get(partition) ?? 0) + (isBusy ? 1 : -1));
+  }
+
   // Heartbeats would renew a message whose settlement was refused for ever, so it is NACKed after one lease.
   /** @param {import("./protocol.js").MessageFrame} frame */
   #abandon(frame) {
@@ -149,7 +160,7 @@ export class Deliveries {
     const isSettled = !error || error.name === "UNKNOWN_DELIVERY";
     if (error?.name === "UNKNOWN_MEMBER") this.#connection.end(error);
     else if (error && !isSettled && !isConnectionLoss(error)) this.#abandon(delivery.frame);
-    this.#busy.delete(delivery);
+    this.#setBusy(delivery, false);
     this.#settlingCount -= 1;
     this.#onSettled();
     return isSettled;

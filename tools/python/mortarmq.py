@@ -584,6 +584,7 @@ class Extras(NamedTuple):
 
 class Notice(NamedTuple):
     is_revoke: bool
+    group_id: int
     partition: int
     confirmation: bytes  # the CONTROL_ACK frame
 
@@ -715,7 +716,8 @@ def decode_message(payload: bytes) -> Message:
 
 def decode_notice(payload: bytes) -> Notice:
     partition, = struct.unpack_from(">H", payload, decode_topic_id(payload, 27)[1])
-    return Notice(payload[8] == _NOTICE_REVOKE, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
+    kind, group_id = struct.unpack_from(">BH", payload, 8)
+    return Notice(kind == _NOTICE_REVOKE, group_id, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
 
 
 @functools.lru_cache(maxsize=4096)
@@ -2619,6 +2621,41 @@ class Holdings:
             del self._running[delivery.taker]
 
 
+# ---- _lost_acks.py
+"""ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application."""
+
+
+from collections import OrderedDict
+
+
+_LOST_ACKS_MAX = 65536
+
+
+def _identity_of(message: Message) -> tuple[int | None, ...]:
+    # After a restore, another message can have the same sequence.
+    return message.partition, message.sequence, message.producer_id, message.producer_seq, message.timestamp_ms
+
+
+class LostAcks:
+    def __init__(self) -> None:
+        self._messages: OrderedDict[tuple[int | None, ...], bool] = OrderedDict()
+        self._group_id = 0
+
+    def add(self, message: Message) -> None:
+        self._messages[_identity_of(message)] = True
+        if len(self._messages) > _LOST_ACKS_MAX:
+            self._messages.popitem(last=False)
+
+    def take(self, message: Message) -> bool:
+        return bool(self._messages) and self._messages.pop(_identity_of(message), False)
+
+    def set_group(self, group_id: int) -> None:
+        """A group that was moved or created again has a new id, and wants those messages once more."""
+        if group_id != self._group_id:
+            self._group_id = group_id
+            self._messages.clear()
+
+
 # ---- _settler.py
 """Sends a member's ACKs and NACKs, and resends them on the same connection while the broker asks for that."""
 
@@ -2639,6 +2676,7 @@ class Settler:
     def __init__(self, loop: Loop, link: Link) -> None:
         self._loop, self._link = loop, link
         self.pending: dict[Settlement, None] = {}
+        self.lost_acks = LostAcks()  # only those for which no caller waited; the others were told that the message may come again
         self._refused: list[Settlement] = []
         self._timed: dict[Settlement, float] = {}  # those whose caller waits, with its deadline
 
@@ -2693,6 +2731,8 @@ class Settler:
                 logger.warning("%s", error)
         elif settlement.promise:
             settlement.promise.set_result(result)
+        elif not result and settlement.verdict == "ack" and settlement.deadline is None:
+            self.lost_acks.add(settlement.message)
 
 
 # ---- _membership.py
@@ -2803,10 +2843,15 @@ class Membership:
             message, self._is_pull_empty = decode_message(payload), False
             self._outstanding_messages -= 1
             self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
-            if message.partition not in self._revoked:
+            if message.partition in self._revoked:
+                return
+            if self.settler.lost_acks.take(message):
+                self.settler.start(Settlement(message, "ack"))
+            else:
                 self.holdings.add(message)
             return
         notice = decode_notice(payload)
+        self.settler.lost_acks.set_group(notice.group_id)
         if notice.partition in self._revoked:
             self._give_back(notice.partition)
         if notice.is_revoke:

@@ -58,3 +58,22 @@ def consumer_does_not_wait_for_commits(world, refuses_early_pulls):
     consumer.expect("message", MESSAGE_COUNT + 1000)
     assert consumer.received() == numbers(MESSAGE_COUNT + 1000)
     assert proxy.accepted == connection_count, "the consumer stalled or left, and connected again"
+
+
+@scenario()
+def a_message_whose_ack_was_lost_is_not_handled_again(world):
+    world.start()
+    world.fill("hold", "prefetched")
+    proxy = world.proxy()
+    consumer = world.consumer(proxy.address)
+    consumer.expect_value("hold")
+    world.expect_group(in_flight=2)
+    proxy.black_hole()
+    consumer.call("release")
+    consumer.expect_value("prefetched")
+    proxy.outage()
+    proxy.heal()
+    world.expect_group(acknowledged=2)
+    world.fill("last")
+    consumer.expect_value("last")
+    assert consumer.received().count("hold") == 1

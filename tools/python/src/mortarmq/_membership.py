@@ -12,7 +12,7 @@ from ._link import NOT_LEADER, Link, Response
 from ._loop import Loop, logger, retry_pause
 from ._messages import Message
 from ._route import Cluster
-from ._settler import Settler
+from ._settler import Settlement, Settler
 from ._wire import (
     DECLARE_LOOKUP,
     MSG,
@@ -129,10 +129,15 @@ class Membership:
             message, self._is_pull_empty = decode_message(payload), False
             self._outstanding_messages -= 1
             self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
-            if message.partition not in self._revoked:
+            if message.partition in self._revoked:
+                return
+            if self.settler.lost_acks.take(message):
+                self.settler.start(Settlement(message, "ack"))
+            else:
                 self.holdings.add(message)
             return
         notice = decode_notice(payload)
+        self.settler.lost_acks.set_group(notice.group_id)
         if notice.partition in self._revoked:
             self._give_back(notice.partition)
         if notice.is_revoke:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ._errors import JOIN_AGAIN, SEND_AGAIN, Refused, deadline_error, final_error
 from ._link import Link, Response
 from ._loop import Loop, Promise, logger, retry_pause
+from ._lost_acks import LostAcks
 from ._messages import Message
 from ._wire import encode_settlement
 
@@ -23,6 +24,7 @@ class Settler:
     def __init__(self, loop: Loop, link: Link) -> None:
         self._loop, self._link = loop, link
         self.pending: dict[Settlement, None] = {}
+        self.lost_acks = LostAcks()  # only those for which no caller waited; the others were told that the message may come again
         self._refused: list[Settlement] = []
         self._timed: dict[Settlement, float] = {}  # those whose caller waits, with its deadline
 
@@ -77,3 +79,5 @@ class Settler:
                 logger.warning("%s", error)
         elif settlement.promise:
             settlement.promise.set_result(result)
+        elif not result and settlement.verdict == "ack" and settlement.deadline is None:
+            self.lost_acks.add(settlement.message)

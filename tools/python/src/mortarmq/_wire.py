@@ -58,6 +58,7 @@ class Extras(NamedTuple):
 
 class Notice(NamedTuple):
     is_revoke: bool
+    group_id: int
     partition: int
     confirmation: bytes  # the CONTROL_ACK frame
 
@@ -189,7 +190,8 @@ def decode_message(payload: bytes) -> Message:
 
 def decode_notice(payload: bytes) -> Notice:
     partition, = struct.unpack_from(">H", payload, decode_topic_id(payload, 27)[1])
-    return Notice(payload[8] == _NOTICE_REVOKE, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
+    kind, group_id = struct.unpack_from(">BH", payload, 8)
+    return Notice(kind == _NOTICE_REVOKE, group_id, partition, encode_frame(CONTROL_ACK, payload[:27] + b"\0"))
 
 
 @functools.lru_cache(maxsize=4096)

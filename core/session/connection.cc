@@ -133,8 +133,10 @@ Result<void> Connection::wait_for_room(Fiber& fiber) {
 bool Connection::has_too_many_unanswered() const {
     // A producer keeps the lower limit, which is within its deduplication window.
     const bool only_consumes = may_only_consume_ && session_.subscriptions != nullptr;
+    static_assert(UNANSWERED_COUNT_MAX == OutboxBudget::SHARE_REQUEST_COUNT);
+    const bool may_have_extra = only_consumes && shared_.outbox_budget.allows_extra_requests();
     return replies_->unanswered_count() >=
-               (only_consumes ? CONSUMER_UNANSWERED_COUNT_MAX : UNANSWERED_COUNT_MAX) ||
+               (may_have_extra ? CONSUMER_UNANSWERED_COUNT_MAX : UNANSWERED_COUNT_MAX) ||
            replies_->unanswered_bytes() >= UNANSWERED_BYTES_MAX;
 }
 

@@ -15,6 +15,7 @@ inline constexpr std::size_t REFUSING_COUNT_MAX =
 // Past one of these the connection is not read any further, at a frame boundary.
 inline constexpr std::size_t UNANSWERED_COUNT_MAX = 1024;
 // In its place for a version 2 consumer that never publishes, which needs an ACK for each message.
+// It applies while OutboxBudget allows extra requests.
 inline constexpr std::size_t CONSUMER_UNANSWERED_COUNT_MAX = 16384;
 inline constexpr std::size_t UNANSWERED_BYTES_MAX = 32u << 20;
 inline constexpr std::size_t OUTBOX_BYTES_MAX = 8u << 20;

@@ -170,6 +170,7 @@ void Reply::error(const Error& error) {
 
 Reply ReplyQueue::open(wire::Op op, std::size_t request_bytes) {
     MORTAR_ASSERT(!closing_);
+    count_requests(slots_.size() + 1);
     slots_.push_back({{}, false, request_bytes});
     unanswered_bytes_ += request_bytes;
     return {shared_from_this(), first_slot_ + slots_.size() - 1, op};
@@ -179,7 +180,15 @@ void ReplyQueue::release_charge(Slot& slot) {
     if (slot.charged_bytes > 0) outbox_->budget_->release(std::exchange(slot.charged_bytes, 0));
 }
 
+void ReplyQueue::count_requests(std::size_t new_count) {
+    if (outbox_ == nullptr || outbox_->budget_ == nullptr) return;
+    std::size_t& extra_count = outbox_->budget_->extra_request_count_;
+    extra_count += std::max(new_count, OutboxBudget::SHARE_REQUEST_COUNT);
+    extra_count -= std::max(slots_.size(), OutboxBudget::SHARE_REQUEST_COUNT);
+}
+
 void ReplyQueue::detach() {
+    count_requests(0);
     for (Slot& slot : slots_)
         release_charge(slot);
     if (outbox_ != nullptr && outbox_->observer_ != nullptr)
@@ -245,6 +254,7 @@ void ReplyQueue::push_behind(std::uint64_t slot, ByteSpan frames) {
 // The first slot's frame is in the outbox.
 void ReplyQueue::leave(bool closes) {
     unanswered_bytes_ -= slots_.front().request_bytes;
+    count_requests(slots_.size() - 1);
     slots_.pop_front();
     ++first_slot_;
     if (!closes) return;

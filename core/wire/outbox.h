@@ -30,6 +30,10 @@ class OutboxBudget {
     static constexpr std::size_t BYTES_MAX = 512u << 20;
     // While the node holds too much, an outbox above this has no room; below it answers still flow.
     static constexpr std::size_t SHARE_BYTES = 64 * 1024;
+    // A connection's unanswered requests beyond this count are extra: all connections share a limit for them.
+    static constexpr std::size_t SHARE_REQUEST_COUNT = 1024;
+    // About what the node holds for an unanswered ACK.
+    static constexpr std::size_t REQUEST_BYTES = 256;
 
     explicit OutboxBudget(std::size_t bytes_max = BYTES_MAX) : bytes_max_(bytes_max) {}
     OutboxBudget(const OutboxBudget&) = delete;
@@ -42,10 +46,17 @@ class OutboxBudget {
     }
     bool is_full() const { return used_bytes_ >= bytes_max_; }
     std::size_t used_bytes() const { return used_bytes_; }
+    // Extra requests do not count as used, so they cannot hold back responses and messages.
+    bool allows_extra_requests() const {
+        return extra_request_count_ * REQUEST_BYTES < bytes_max_ / 4;
+    }
 
   private:
+    friend class ReplyQueue;
+
     std::size_t bytes_max_;
     std::size_t used_bytes_ = 0;
+    std::size_t extra_request_count_ = 0;
 };
 
 class Outbox;
@@ -232,6 +243,8 @@ class ReplyQueue : public std::enable_shared_from_this<ReplyQueue> {
     void answer(std::uint64_t slot, bool closes);
     void push_behind(std::uint64_t slot, ByteSpan frames);
     void release_charge(Slot& slot);
+    // Tells the budget that slots_ is about to get this size.
+    void count_requests(std::size_t new_count);
     void leave(bool closes);
 
     Outbox* outbox_;

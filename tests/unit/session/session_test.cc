@@ -199,16 +199,19 @@ class RawClient {
 // A broker without consuming on one node, its clients on another.
 class SessionTest : public ::testing::Test {
   protected:
-    explicit SessionTest(std::uint64_t seed = 1) : world(seed, stacks) {
+    explicit SessionTest(std::uint64_t seed = 1,
+                         std::size_t outbox_bytes_max = OutboxBudget::BYTES_MAX)
+        : world(seed, stacks) {
         table.set_replication(&sole_node);
         metadata.state.apply({MutationId(1), LeaderEpoch(1), 0, TopicCreated{"orders", 1}});
-        start([this](Fiber& fiber) {
+        start([this, outbox_bytes_max](Fiber& fiber) {
             EXPECT_TRUE(keeper.open_all(fiber).ok());
             keeper.set_delivery(&delivery);
             publisher.start(background);
             background.spawn("topics", [this](Fiber& own) { keeper.run(own); });
-            server = std::make_unique<SessionServer>(SessionContext{env, gate, auth, frame_budget},
-                                                     env.net.listen("broker:7188").value(),
+            SessionContext context{env, gate, auth, frame_budget};
+            context.outbox_bytes_max = outbox_bytes_max;
+            server = std::make_unique<SessionServer>(context, env.net.listen("broker:7188").value(),
                                                      connection_count_max, request_fibers_max);
             background.spawn("accept", [this](Fiber& own) { server->serve(own); });
         });
@@ -602,6 +605,45 @@ TEST_F(SessionTest, R1_only_a_consumer_of_version_2_may_have_16384_unanswered) {
             sleep(fiber, milliseconds(500));
             EXPECT_EQ(std::exchange(delivery.held_acks, {}).size(), each.unanswered_count);
         }
+    });
+}
+
+class SessionsWithLittleMemory : public SessionTest {
+  protected:
+    static constexpr std::size_t EXTRA_COUNT = 2000;
+
+    SessionsWithLittleMemory() : SessionTest(1, 4 * EXTRA_COUNT * OutboxBudget::REQUEST_BYTES) {
+        delivery.holds_acks = true;
+    }
+    // Returns the ACKs that the broker has read.
+    std::vector<Reply> send_acks(Fiber& fiber, RawClient& consumer) {
+        ByteVector frames = joined({frame_of(wire::Connect{2, 0, {}}), sub_frame("g")});
+        for (std::size_t i = 0; i < 1024 + EXTRA_COUNT; ++i)
+            wire::encode(frames, wire::Ack{});
+        consumer.must_send(fiber, frames);
+        sleep(fiber, milliseconds(300));
+        return std::exchange(delivery.held_acks, {});
+    }
+};
+
+TEST_F(SessionsWithLittleMemory, R1_consumers_share_a_limit_for_requests_beyond_1024) {
+    client([this](Fiber& fiber) {
+        RawClient first(fiber, clients);
+        std::vector<Reply> acks = send_acks(fiber, first);
+        EXPECT_EQ(acks.size(), 1024 + EXTRA_COUNT);
+        RawClient second(fiber, clients);
+        EXPECT_EQ(send_acks(fiber, second).size(), 1024U);
+
+        for (Reply& ack : acks)
+            ack.ok();
+        RawClient after_responses(fiber, clients);
+        acks = send_acks(fiber, after_responses);
+        ASSERT_EQ(acks.size(), 1024 + EXTRA_COUNT);
+
+        acks.front().error(make_error(ErrorCode::AUTH_FAILED, "closes the connection"));
+        sleep(fiber, LINGER_TIMEOUT * 2);
+        RawClient after_a_close(fiber, clients);
+        EXPECT_EQ(send_acks(fiber, after_a_close).size(), 1024 + EXTRA_COUNT);
     });
 }
 

@@ -2,6 +2,7 @@
 // A retry may store a second copy only after a lost connection, a lost leader, a disk fault or the request's own timeout.
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 
 #include "core/base/assert.h"
 #include "sim/checkers/kafka_checkers.h"
@@ -77,6 +78,8 @@ class KafkaRecordsKept final : public KafkaChecker {
     void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
         for (const kafka_wire::Record& record : fetched.records)
             note_content(fetched.log, record.offset, record);
+        for (const kafka_wire::Batch& batch : fetched.batches)
+            note_epoch(fetched.log, batch);
     }
 
     void on_topic_delete_sent(TopicId topic_id) override {
@@ -128,9 +131,12 @@ class KafkaRecordsKept final : public KafkaChecker {
     struct Told {
         std::optional<Producer> producer;  // if it was acknowledged
         std::optional<Content> content;
+        std::optional<std::int32_t> leader_epoch;  // Kafka's, which count from 0
     };
     static constexpr const char* KEPT = "no acknowledged or fetched record is lost or altered";
     static constexpr const char* ONE_RECORD = "an offset always has the same record";
+    static constexpr const char* TRUE_EPOCH =
+        "a fetched record has the epoch of the leader that stored it";
 
     // Any other error is a refusal.
     bool may_be_stored(const KafkaBatchError& failure) const {
@@ -173,12 +179,28 @@ class KafkaRecordsKept final : public KafkaChecker {
                "had another key, value, header or timestamp before");
     }
 
+    // Before storage format 4, a batch has none.
+    void note_epoch(PartitionKey log, const kafka_wire::Batch& batch) {
+        if (batch.is_control || batch.leader_epoch < 0) return;
+        std::map<std::int64_t, Told>& all = told_[log];
+        for (auto at = all.lower_bound(batch.base_offset);
+             at != all.end() && at->first < batch.end_offset; ++at) {
+            const auto before = std::exchange(at->second.leader_epoch, batch.leader_epoch);
+            expect(!before || before == batch.leader_epoch, TRUE_EPOCH, log, at->first,
+                   "had another epoch before");
+        }
+    }
+
     void judge_stored(PartitionKey log, const Told& told, const SeenRecord& record) {
         const std::int64_t offset = kafka_offset_of(record);
         if (told.producer) {
             expect(record.is_from_kafka &&
                        told.producer == Producer(record.producer_id, record.producer_seq),
                    KEPT, log, offset, "holds another producer's record");
+        }
+        if (told.leader_epoch) {
+            expect(std::cmp_equal(*told.leader_epoch + 1, record.leader_epoch), TRUE_EPOCH, log,
+                   offset, "is stored with another epoch");
         }
         if (!told.content) return;
         expect(told.content->digest == record.original_digest.value_or(record.digest), KEPT, log,

@@ -123,9 +123,12 @@ class CompactionSound final : public KafkaChecker {
     bool read_history(Table& table, std::uint64_t pass_end) {
         const PartitionKey log = table.step.log;
         table.read_through = std::max(table.read_through, table.step.trimmed.value);
-        while (const std::optional<SeenRecord> record =
-                   history_.find(log, table.read_through + 1)) {
-            if ((record->is_plain() ? record->sequence : record->span.first) > pass_end + 1) break;
+        // Nothing later may be looked up: beyond the log's end, a misdirected write can have left another log's batch.
+        const std::optional<SeenRecord> next = history_.find(log, pass_end + 1);
+        const std::uint64_t last = next ? std::max(next->sequence, next->span.last) : pass_end;
+        while (table.read_through < last) {
+            const std::optional<SeenRecord> record = history_.find(log, table.read_through + 1);
+            if (!record) break;
             const SeenMarker outcome = history_.outcome_of(log, *record);
             if (outcome == SeenMarker::NONE) break;
             table.read_through = record->sequence;
@@ -136,8 +139,8 @@ class CompactionSound final : public KafkaChecker {
         }
         return expect(table.read_through >= pass_end, "compaction stops at the stable position",
                       log, table.read_through + 1, "is not stored, or in an open transaction") &&
-               expect(history_.find(log, pass_end + 1).has_value(),
-                      "the last record is not compacted", log, pass_end, "ends a pass");
+               expect(next.has_value(), "the last record is not compacted", log, pass_end,
+                      "ends a pass");
     }
 
     void judge_chunk(Table& table, const SeenChunk& chunk) {

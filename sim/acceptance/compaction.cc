@@ -284,10 +284,23 @@ class CompactedTableTest {
 
     // Afterwards all chunks are in the segments, and in no journal or cache.
     Result<void> restart_cleanly() {
-        MORTAR_TRY(cluster_.await_healthy());
-        for (const auto& broker : cluster_.brokers())
-            MORTAR_TRY(site_.stop(*broker));
-        return site_.restart_all();
+        // A pass during the restart leaves its chunks in some node's journal.
+        for (int attempt = 0; attempt < 4; ++attempt) {
+            MORTAR_TRY(cluster_.await_healthy());
+            const std::uint64_t last_before = last_synced_chunk();
+            for (const auto& broker : cluster_.brokers())
+                MORTAR_TRY(site_.stop(*broker));
+            MORTAR_TRY(site_.restart_all());
+            if (last_synced_chunk() == last_before) return {};
+        }
+        return cluster_.expect(false, "the passes over an idle table come to an end");
+    }
+
+    // Of the leader.
+    std::uint64_t last_synced_chunk() const {
+        LogFollower companion(partition_folder(compaction().companion.value, 0));
+        (void)companion.advance(cluster_.leader()->durable_image());
+        return companion.records().empty() ? 0 : companion.records().rbegin()->first;
     }
 
     // Flips a bit in the newest copy of the first message, which has no key and so is in every pass.

@@ -70,6 +70,7 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "truncate-a-partly-trimmed-log",
                                                 "restart-after-many-deletions",
                                                 "vote-with-an-excluded-replica",
-                                                "truncate-an-addition-of-partitions"};
+                                                "truncate-an-addition-of-partitions",
+                                                "fail-a-recovery-before-the-conversion"};
 
 }  // namespace mortar::sim

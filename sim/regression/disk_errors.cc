@@ -77,6 +77,35 @@ Result<void> fail_a_log_while_it_reopens(Site& site) {
                          [&] { return site.holds_acknowledged(*started.follower); });
 }
 
+// The recovery copies the last batch to a new segment, and cannot sync its name.
+Result<void> fail_a_recovery_before_the_conversion(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(site, in_format_1));
+    BrokerNode& follower = *started.follower;
+    MORTAR_TRY(site.stop(follower));
+    cluster.start(follower);
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    MORTAR_TRY(cluster.await_healthy());
+    SimDisk& disk = follower.node().disk();
+    fail_next_sync(disk, log_files(disk, started.directory, ".seg").back(), FailedSync::PAGES_GONE);
+    disk.faults().fails = [fails_once = disk.faults().fails,
+                           directory = started.directory](const DiskOperation& operation) {
+        return fails_once(operation) ||
+               (operation.op == DiskOp::SYNC_FOLDER && operation.path == directory);
+    };
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    cluster.wait(seconds(1));
+    MORTAR_TRY(cluster.manage("", {wire::ManageAction::RAISE_FORMAT}));
+    cluster.wait(REOPENED_WITHIN);
+    MORTAR_TRY(cluster.expect(!site.holds_acknowledged(follower),
+                              "a log stays closed until its last segment's name is durable"));
+    disk.faults() = {};
+    return cluster.await("the log catches up once it can sync that name",
+                         DrillCluster::CALL_PATIENCE,
+                         [&] { return site.holds_acknowledged(follower); });
+}
+
 Result<void> fail_metadata_with_a_corrupt_end(Site& site) {
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(

@@ -39,6 +39,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     restart_after_many_deletions,
     vote_with_an_excluded_replica,
     truncate_an_addition_of_partitions,
+    fail_a_recovery_before_the_conversion,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 

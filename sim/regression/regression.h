@@ -16,6 +16,7 @@ Result<void> fail_metadata_with_a_corrupt_end(Site& site);
 Result<void> fail_a_partly_trimmed_log(Site& site);
 Result<void> fail_to_open_a_consumed_log(Site& site);
 Result<void> fail_to_install_a_newer_snapshot(Site& site);
+Result<void> fail_a_recovery_before_the_conversion(Site& site);
 Result<void> corrupt_the_creation_of_a_log(Site& site);
 
 Result<void> restart_with_a_corrupt_start_file(Site& site);

@@ -45,7 +45,6 @@ follow() {
         *"(tools/mutants --build "*) run "$root/tools/mutants --check --only $(sed 's/.*--build \([^)]*\).*/\1/' <<<"$line")" ;;
         tools/*--list) run "$root/$line" ;;
         tools/mutants* | tools/mechanical-mutants*) run "$root/$line --list" ;;
-        tools/determinism* | tools/fast-sim) run "$line --help" ;;
         *"--shard 2/4"*) for shard in 1 2 3 4; do run "$(sed "s|2/4|$shard/4|; s|state\.2|state.$shard|" <<<"$line")"; done ;;
         "mqtt_sub "*)
             bash -c "exec $line" >heard &

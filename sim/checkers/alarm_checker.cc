@@ -30,6 +30,20 @@ class NoFalseAlarm : public Checker {
     void on_log_removed(std::size_t broker, PartitionKey log) override {
         removed_.emplace(broker, log);
     }
+    // A log that was only in the journal is removed without a rename.
+    void on_peer_frame(const PeerFrameSent& frame) override {
+        if (frame.op == peer::Op::FLUSHED) {
+            for (const peer::FlushedLog& each : frame.as<peer::Flushed>().logs) {
+                if (each.log != METADATA_LOG) written_.insert(each.log);
+            }
+        }
+        if (!world_.applied) return;
+        const MutationId applied = world_.applied(frame.from);
+        if (std::exchange(applied_[frame.from], applied) == applied) return;
+        for (const PartitionKey log : written_) {
+            if (world_.has_deleted(frame.from, log)) removed_.emplace(frame.from, log);
+        }
+    }
     void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
         const auto seen = [&] {
             return Seen{fmt::format("broker{} says {} {}", broker + 1, alarm_name(alarm), detail)};
@@ -71,6 +85,8 @@ class NoFalseAlarm : public Checker {
     }
 
     const WorldView& world_;
+    std::set<PartitionKey> written_;
+    std::map<std::size_t, MutationId> applied_;  // by broker
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
     std::set<std::tuple<std::size_t, Alarm, std::optional<PartitionKey>>> torn_;
 };

@@ -203,7 +203,11 @@ void Leader::on_flushed_by(NodeId node, const peer::Flushed& flushed) {
         const auto found = states_.find(each.log);
         ReplicatedLog* log = logs_.find(each.log);
         if (found == states_.end() || log == nullptr) continue;
+        Progress& progress = found->second.progress[index];
+        // A late LOG_GAP has set `sent` back. If that was to trimmed records, the sender waits for a LOG_GAP that will not come.
+        const bool is_ahead = each.flushed > progress.sent;
         confirm(index, found->second, each.flushed);
+        if (is_ahead && progress.sent < log->end().last) enqueue(index, each.log, progress);
         update_commit(*log);
     }
     follower->work.notify_all();

@@ -45,6 +45,8 @@ class Fiber {
     FiberId id() const { return id_; }
     const std::string& name() const { return name_; }
     bool is_cancelled() const { return cancelled_; }
+    // It waits only for its turn on the event loop.
+    bool is_runnable() const { return state_ == State::RUNNABLE; }
     // Once woken, it runs before the other runnable fibers. For short work that a lease depends on.
     void set_urgent() { urgent_ = true; }
 

@@ -15,7 +15,7 @@ class TimingDisk final : public Disk {
   public:
     TimingDisk(Disk& disk, const Clock& clock) : disk_(disk), clock_(clock) {}
 
-    // Zero if no call is in progress.
+    // Zero if no call is in progress. One that only waits for a busy event loop does not count.
     Duration longest_wait() const;
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,

@@ -32,5 +32,27 @@ TEST_F(TimingDiskTest, reports_the_oldest_call_while_later_ones_finish) {
     });
 }
 
+TEST_F(TimingDiskTest, skips_a_finished_call_whose_fiber_has_not_run_yet) {
+    sim::SimNode& node = world.add_node("n");
+    Env env = node.env();
+    TimingDisk disk(env.disk, env.clock);
+    std::vector<Duration> waits;
+    run_on(node, [&](Fiber& fiber) {
+        // Both calls finish during the pause, so the fiber that resumes first sees the other's.
+        world.after(Duration{1}, [&] { node.pause(seconds(20)); });
+        const MonoTime start = world.now();
+        Group callers(env.scheduler);
+        for (int i = 0; i < 2; ++i) {
+            callers.spawn("caller", [&](Fiber& caller) {
+                EXPECT_TRUE(disk.space(caller).ok());
+                EXPECT_GE(world.now() - start, seconds(20));
+                waits.push_back(disk.longest_wait());
+            });
+        }
+        EXPECT_TRUE(callers.join(fiber).ok());
+    });
+    EXPECT_EQ(waits, std::vector<Duration>(2));
+}
+
 }  // namespace
 }  // namespace mortar::timing_disk_test

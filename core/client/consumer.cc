@@ -462,10 +462,6 @@ void Consumer::on_msg(const wire::Msg& msg) {
         sub_.next_renewal = delivery.leased_at + renewal_look_interval(sub_.lease);
         if (sub_.is_renewed) work_.notify_one();
     }
-    if (unconfirmed_acks_.contains({msg.partition, msg.sequence})) {
-        settle_again(msg.delivery_id, *added);
-        return;
-    }
     Message message;
     message.topic_id = msg.topic_id;
     message.partition = msg.partition;
@@ -486,6 +482,10 @@ void Consumer::on_msg(const wire::Msg& msg) {
         if (!headers.ok()) return link_.restart(headers.error());
         message.timestamp_unix_ms = msg.properties->timestamp_unix_ms;
         message.headers = std::move(headers).value();
+    }
+    if (unconfirmed_acks_.contains(identity_of(message))) {
+        settle_again(msg.delivery_id, *added);
+        return;
     }
     queue_.push_back(std::move(message));
     messages_.notify_one();

@@ -28,6 +28,7 @@
 
 #include "core/client/admin.h"
 #include "core/client/holdings.h"
+#include "core/client/unconfirmed_acks.h"
 #include "core/wire/headers.h"
 
 namespace mortar::client {
@@ -44,8 +45,6 @@ inline constexpr Duration REVOKE_MARGIN = seconds(10);
 inline constexpr Duration CLOSE_PATIENCE = seconds(3);
 // No PULL is sent while so many ACKs and NACKs await their commit, so that the broker keeps reading heartbeats (guarantee R1).
 inline constexpr std::size_t SETTLING_COUNT_MAX = 4096;
-// Acks that the broker has not confirmed are remembered up to so many; the oldest positions go first.
-inline constexpr std::size_t UNCONFIRMED_ACKS_MAX = 65'536;
 inline constexpr std::uint32_t WINDOW_BYTES_MAX = 512 * 1024 * 1024;
 
 struct ConsumerOptions {
@@ -250,7 +249,7 @@ class Consumer : private LinkHandler {
     void confirm(const Settlement& settlement, const Delivery& delivery);
     // The group has been moved since, and wants this message once more.
     bool is_of_earlier_group(const Message& message) const;
-    void remember_ack(PartitionIndex partition, Sequence sequence);
+    static MessageIdentity identity_of(const Message& message);
     static void answer_waiter(const Settlement& settlement, Result<void> result);
     // An answer of an ended session must not touch the present one.
     Link::Answer in_session(std::function<void(Result<ByteSpan>)> then);
@@ -269,7 +268,7 @@ class Consumer : private LinkHandler {
     std::deque<Message> queue_;
     std::size_t prefetch_count_;  // so many may wait in queue_
     MonoTime prefetch_cut_at_;
-    std::set<std::pair<PartitionIndex, Sequence>> unconfirmed_acks_;
+    UnconfirmedAcks unconfirmed_acks_;
     GroupId group_id_;  // to which they were sent
     std::uint64_t group_moved_in_session_ = 0;
     std::size_t waiting_count_ = 0;      // fibers in next

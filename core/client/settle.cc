@@ -9,12 +9,12 @@
 namespace mortar::client {
 
 void Consumer::ack(const Message& message) {
-    if (!is_of_earlier_group(message)) remember_ack(message.partition, message.sequence);
+    if (!is_of_earlier_group(message)) unconfirmed_acks_.add(identity_of(message));
     settle(message, {.delivery_id = message.delivery_id, .waiter = nullptr});
 }
 
 Result<void> Consumer::ack_and_wait(Fiber& fiber, const Message& message, MonoTime deadline) {
-    if (!is_of_earlier_group(message)) remember_ack(message.partition, message.sequence);
+    if (!is_of_earlier_group(message)) unconfirmed_acks_.add(identity_of(message));
     auto waiter = std::make_shared<AckWaiter>();
     settle(message, {.delivery_id = message.delivery_id, .waiter = waiter});
     if (!waiter->result) flush_batch();
@@ -100,7 +100,7 @@ bool Consumer::is_of_earlier_group(const Message& message) const {
 
 void Consumer::settle_queued_copy(const Message& message) {
     const auto copy = std::find_if(queue_.begin(), queue_.end(), [&](const Message& queued) {
-        return queued.partition == message.partition && queued.sequence == message.sequence;
+        return identity_of(queued).matches(identity_of(message));
     });
     if (copy == queue_.end()) return;
     const DeliveryId delivery_id = copy->delivery_id;
@@ -251,16 +251,15 @@ void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
         ++stats_.nacked;
     } else {
         ++stats_.acked;
-        unconfirmed_acks_.erase({delivery.partition, delivery.sequence});
+        unconfirmed_acks_.confirm(delivery.partition, delivery.sequence);
     }
     sub_.held.erase(settlement.delivery_id);
     answer_waiter(settlement, {});
 }
 
-void Consumer::remember_ack(PartitionIndex partition, Sequence sequence) {
-    unconfirmed_acks_.insert({partition, sequence});
-    if (unconfirmed_acks_.size() > UNCONFIRMED_ACKS_MAX)
-        unconfirmed_acks_.erase(unconfirmed_acks_.begin());
+MessageIdentity Consumer::identity_of(const Message& message) {
+    return {message.partition, message.sequence, message.producer_id, message.producer_seq,
+            message.timestamp_unix_ms};
 }
 
 void Consumer::answer_waiter(const Settlement& settlement, Result<void> result) {

@@ -6,6 +6,7 @@
 
 #include <map>
 #include <memory>
+#include <tuple>
 #include <utility>
 
 #include "core/client/consumer.h"
@@ -27,7 +28,8 @@ class Outlet {
     RuleActivity activity() const;
 
   private:
-    using Position = std::pair<PartitionIndex, Sequence>;
+    // After a restore another message can have the same sequence, so the producer and the timestamp count too.
+    using Position = std::tuple<PartitionIndex, Sequence, ProducerId, ProducerSeq, std::uint64_t>;
     // Shared with the callbacks of its messages, which may outlive it.
     struct Membership {
         Membership(const client::ClientEnv& env, client::LinkOptions link,

@@ -349,9 +349,10 @@ function readMessage(reader) {
   const fields = new FieldReader(address);
   const attempt = reader.u16();
   const ownershipEpoch = reader.bytes(8);
-  const flags = reader.skip(16).u16();
+  const origin = [reader.u32(), reader.u32(), reader.u32(), reader.u32()]; // the producer's id and sequence
+  const flags = reader.u16();
   return {
-    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
+    address, ownershipEpoch, origin, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
     isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, isTombstone: (flags & MSG_FLAG_TOMBSTONE) !== 0,
     content: readContent(reader, (flags & 4) !== 0),
   };
@@ -1571,7 +1572,7 @@ class Deliveries {
     }
     const delivery = { name, frame, leasedAt: now(), settled: null };
     this.#unsettled.set(name, delivery);
-    if (acknowledged.has(name)) return delivery;
+    if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);
     return null;
   }
@@ -1831,10 +1832,35 @@ class Subscription {
   }
 }
 
+// ---- unconfirmed_acks.js
+// ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application.
+
+const UNCONFIRMED_ACKS_MAX = 65536;
+
+class UnconfirmedAcks {
+  #messages = new Map(); // by partition and sequence
+
+  add({ name, frame }) {
+    this.#messages.set(name, { origin: frame.origin, timestampMs: frame.content.timestampMs });
+    if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
+  }
+
+  // After a restore, another message can have the same sequence. Wire version 1 has no timestamps.
+  has({ name, frame }) {
+    const known = this.#messages.get(name);
+    if (!known || known.origin.some((word, index) => word !== frame.origin[index])) return false;
+    const { timestampMs } = frame.content;
+    return timestampMs === null || known.timestampMs === null || timestampMs === known.timestampMs;
+  }
+
+  confirm({ name }) { this.#messages.delete(name); }
+
+  clear() { this.#messages.clear(); }
+}
+
 // ---- group_member.js
 // A member of a group across connections: it subscribes again after every reconnect.
 
-const UNCONFIRMED_ACKS_MAX = 65536;
 const JOIN_BACKOFF_MS_MAX = 1000;
 const VERSION_RETRIES = 16; // a load balancer may choose an old node many times in a row
 
@@ -1849,7 +1875,7 @@ class GroupMember {
   #warnOfWait;
   #boundTopic = null;
   #subscription = null;
-  #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
+  #unconfirmedAcks = new UnconfirmedAcks();
   #groupId = 0; // to which they were sent
   #isDraining = false;
   hasJoined = false;
@@ -1903,7 +1929,7 @@ class GroupMember {
     const { deliveries } = subscription;
     let delivery;
     // A copy was queued if it arrived on a new connection while the application still had the original.
-    while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery.name)) this.#settle(deliveries, delivery, null);
+    while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery)) this.#settle(deliveries, delivery, null);
     subscription.pull();
     if (!delivery) return null;
     const taken = delivery;
@@ -1938,10 +1964,8 @@ class GroupMember {
     if (delivery.settled) return delivery.settled; // the first ack or nack decides
     const settled = deliveries.settle(delivery, nackReason);
     if (nackReason === null) {
-      const acks = this.#unconfirmedAcks;
-      acks.add(delivery.name);
-      if (acks.size > UNCONFIRMED_ACKS_MAX) acks.delete(acks.values().next().value);
-      settled.then((isSettled) => isSettled && acks.delete(delivery.name));
+      this.#unconfirmedAcks.add(delivery);
+      settled.then((isSettled) => isSettled && this.#unconfirmedAcks.confirm(delivery));
     }
     return settled;
   }

@@ -393,6 +393,8 @@ class Message(_MessageFields, _Content):
     # These are not fields of the tuple, because programs unpack its twelve.
     headers: Headers = NO_HEADERS
     timestamp_ms: int | None = None
+    # Counts its consumer's subscriptions, because all of the broker's ids can repeat after a restore. None if the application made it.
+    _session: int | None = None
 
     @property
     def is_last_attempt(self) -> bool:
@@ -2614,7 +2616,9 @@ class Holdings:
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))
-        return delivery if delivery and delivery.is_in_hand and delivery.message.delivery_id == message.delivery_id else None
+        if not delivery or not delivery.is_in_hand or message._session not in (None, delivery.message._session):
+            return None
+        return delivery if delivery.message.delivery_id == message.delivery_id else None
 
     def _stop_running(self, delivery: Delivery) -> None:
         if self._running.get(delivery.taker) is delivery:
@@ -2781,6 +2785,7 @@ class Membership:
         self._revoked: dict[int, tuple[Notice, float]] = {}
         self._topic_id: int | None = None  # from the first subscription on
         self._first_delivery_id = math.inf  # of this subscription
+        self._session = 0
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -2826,8 +2831,8 @@ class Membership:
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
 
     def has_delivered(self, message: Message) -> bool:
-        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids only grow."""
-        return message.delivery_id >= self._first_delivery_id
+        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids grow, except in a restore."""
+        return message._session in (None, self._session) and message.delivery_id >= self._first_delivery_id
 
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
@@ -2841,6 +2846,7 @@ class Membership:
             return
         if op == MSG:
             message, self._is_pull_empty = decode_message(payload), False
+            message._session = self._session
             self._outstanding_messages -= 1
             self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
             if message.partition in self._revoked:
@@ -2875,6 +2881,7 @@ class Membership:
         self.is_leaving = self._is_joining = False
         self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
+        self._session += 1
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()

@@ -213,6 +213,29 @@ TEST_F(MqttBridgeFaults, a_cluster_outage_does_not_multiply_outbound_messages) {
     EXPECT_EQ(commands(), numbered("", 10));
 }
 
+TEST_F(MqttBridgeFaults, forwards_a_message_that_has_a_pending_ones_sequence_after_a_restore) {
+    config.response_timeout_s = 60;
+    reconfigure();
+    state.ignores = always;
+    std::vector<sim::DiskState> copies(testing::NODES);
+    for (std::size_t i = 0; i < testing::NODES; ++i)
+        copies[i] = nodes[i]->disk().image();
+    produce("a", {"before"});
+    ASSERT_TRUE(run_until([this] { return bridge->status().out_received == 1; }, seconds(5)));
+    stop_cluster();
+    for (std::size_t i = 0; i < testing::NODES; ++i)
+        nodes[i]->disk().restore(copies[i]);
+    start_cluster();
+    // An attempt on the dead connection would leave the outcome unknown, and the cluster has forgotten this producer.
+    ASSERT_TRUE(run_until([this] { return !producer.link().is_up(); }, seconds(5)));
+    ASSERT_TRUE(run_until([this] { return leader_of(0).has_value(); }, seconds(20)));
+    produce("a", {"after"});
+    ASSERT_TRUE(run_until([this] { return bridge->status().out_received == 2; }, seconds(50)));
+    state.ignores = nullptr;
+    EXPECT_TRUE(settles([this] { return commands().size() >= 2; }, seconds(70)));
+    EXPECT_EQ(commands(), (Texts{"before", "after"}));
+}
+
 TEST_F(MqttBridgeFaults, a_key_that_closes_a_loop_is_a_dead_letter) {
     config.in = {{"devices/echo/#", "commands", "{2}"}};
     reconfigure();

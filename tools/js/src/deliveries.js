@@ -45,7 +45,7 @@ export class Deliveries {
   /**
    * Queues a message. If the application has acknowledged it before, it is returned to be settled instead.
    * @param {import("./protocol.js").MessageFrame} frame
-   * @param {Set<string>} acknowledged
+   * @param {import("./unconfirmed_acks.js").UnconfirmedAcks} acknowledged
    */
   add(frame, acknowledged) {
     const name = `${frame.partition}/${frame.sequence}`;
@@ -58,7 +58,7 @@ export class Deliveries {
     }
     const delivery = { name, frame, leasedAt: now(), settled: null };
     this.#unsettled.set(name, delivery);
-    if (acknowledged.has(name)) return delivery;
+    if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);
     return null;
   }

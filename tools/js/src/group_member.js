@@ -8,8 +8,8 @@ import { Message } from "./message.js";
 import { Declare, MemberState, declareFrame, encodeName, heartbeatFrame, readSubscription, readTopic, subFrame } from "./protocol.js";
 import { Subscription, endsConsumer } from "./subscription.js";
 import { backoffMs, resolvesBy } from "./time.js";
+import { UnconfirmedAcks } from "./unconfirmed_acks.js";
 
-const UNCONFIRMED_ACKS_MAX = 65536;
 const JOIN_BACKOFF_MS_MAX = 1000;
 const VERSION_RETRIES = 16; // a load balancer may choose an old node many times in a row
 
@@ -34,8 +34,7 @@ export class GroupMember {
   #boundTopic = null;
   /** @type {Subscription | null} */
   #subscription = null;
-  /** @type {Set<string>} */
-  #unconfirmedAcks = new Set(); // if one of these messages comes again, it is acknowledged without the application
+  #unconfirmedAcks = new UnconfirmedAcks();
   #groupId = 0; // to which they were sent
   #isDraining = false;
   hasJoined = false;
@@ -96,7 +95,7 @@ export class GroupMember {
     const { deliveries } = subscription;
     let delivery;
     // A copy was queued if it arrived on a new connection while the application still had the original.
-    while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery.name)) this.#settle(deliveries, delivery, null);
+    while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery)) this.#settle(deliveries, delivery, null);
     subscription.pull();
     if (!delivery) return null;
     const taken = delivery;
@@ -134,10 +133,8 @@ export class GroupMember {
     if (delivery.settled) return delivery.settled; // the first ack or nack decides
     const settled = deliveries.settle(delivery, nackReason);
     if (nackReason === null) {
-      const acks = this.#unconfirmedAcks;
-      acks.add(delivery.name);
-      if (acks.size > UNCONFIRMED_ACKS_MAX) acks.delete(acks.values().next().value);
-      settled.then((isSettled) => isSettled && acks.delete(delivery.name));
+      this.#unconfirmedAcks.add(delivery);
+      settled.then((isSettled) => isSettled && this.#unconfirmedAcks.confirm(delivery));
     }
     return settled;
   }

@@ -154,9 +154,10 @@ export function readMessage(reader) {
   const fields = new FieldReader(address);
   const attempt = reader.u16();
   const ownershipEpoch = reader.bytes(8);
-  const flags = reader.skip(16).u16();
+  const origin = [reader.u32(), reader.u32(), reader.u32(), reader.u32()]; // the producer's id and sequence
+  const flags = reader.u16();
   return {
-    address, ownershipEpoch, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
+    address, ownershipEpoch, origin, attempt, subscriptionId: fields.u16(), partition: fields.skip(topicIdBytes).u16(), sequence: fields.u64(),
     isLastAttempt: (flags & 1) !== 0, isReplayed: (flags & 2) !== 0, isTombstone: (flags & MSG_FLAG_TOMBSTONE) !== 0,
     content: readContent(reader, (flags & 4) !== 0),
   };

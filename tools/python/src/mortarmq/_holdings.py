@@ -78,7 +78,9 @@ class Holdings:
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))
-        return delivery if delivery and delivery.is_in_hand and delivery.message.delivery_id == message.delivery_id else None
+        if not delivery or not delivery.is_in_hand or message._session not in (None, delivery.message._session):
+            return None
+        return delivery if delivery.message.delivery_id == message.delivery_id else None
 
     def _stop_running(self, delivery: Delivery) -> None:
         if self._running.get(delivery.taker) is delivery:

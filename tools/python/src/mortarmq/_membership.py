@@ -67,6 +67,7 @@ class Membership:
         self._revoked: dict[int, tuple[Notice, float]] = {}
         self._topic_id: int | None = None  # from the first subscription on
         self._first_delivery_id = math.inf  # of this subscription
+        self._session = 0
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -112,8 +113,8 @@ class Membership:
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
 
     def has_delivered(self, message: Message) -> bool:
-        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids only grow."""
-        return message.delivery_id >= self._first_delivery_id
+        """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids grow, except in a restore."""
+        return message._session in (None, self._session) and message.delivery_id >= self._first_delivery_id
 
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
@@ -127,6 +128,7 @@ class Membership:
             return
         if op == MSG:
             message, self._is_pull_empty = decode_message(payload), False
+            message._session = self._session
             self._outstanding_messages -= 1
             self._first_delivery_id = min(self._first_delivery_id, message.delivery_id)
             if message.partition in self._revoked:
@@ -161,6 +163,7 @@ class Membership:
         self.is_leaving = self._is_joining = False
         self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
+        self._session += 1
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()

@@ -205,9 +205,8 @@ struct Message {
 
     // Internal. Counts a failure if an exception destroys the last copy of a message that is not settled.
     std::shared_ptr<const void> unwind_guard{};
-    // For ack: they tell this message from one that has its sequence after a restore.
-    std::uint64_t producer_id = 0;
-    std::uint64_t producer_seq = 0;
+    // For ack: tells this message from one that has its sequence after a restore.
+    std::uint64_t fingerprint = 0;
 };
 
 // Where a reader starts, or where a group is moved to.

@@ -474,6 +474,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.is_tombstone = (msg.flags & wire::MSG_FLAG_TOMBSTONE) != 0;
     message.producer_id = msg.producer_id;
     message.producer_seq = msg.producer_seq;
+    message.fingerprint = fingerprint_of(msg);
     message.session = link_.session();
     message.key = as_string_view(msg.key);
     message.value = as_string_view(msg.value);

@@ -91,7 +91,8 @@ struct Message {
     std::vector<wire::Header> headers = {};
     // Encoded KafkaFields, if a Kafka producer wrote it. Only a Reader that asks for them gets them.
     ByteVector kafka_fields = {};
-    bool is_tombstone = false;  // or the dead letter of one
+    bool is_tombstone = false;      // or the dead letter of one
+    std::uint64_t fingerprint = 0;  // for MessageIdentity
 };
 
 struct ConsumerStats {

@@ -258,8 +258,7 @@ void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
 }
 
 MessageIdentity Consumer::identity_of(const Message& message) {
-    return {message.partition, message.sequence, message.producer_id, message.producer_seq,
-            message.timestamp_unix_ms};
+    return {message.partition, message.sequence, message.fingerprint, message.timestamp_unix_ms};
 }
 
 void Consumer::answer_waiter(const Settlement& settlement, Result<void> result) {

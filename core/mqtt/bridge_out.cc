@@ -92,8 +92,8 @@ Result<void> Outlet::forward_all(Fiber& fiber, const std::string& action) {
 // False if the session has no room. Otherwise the message is moved from.
 bool Outlet::forward(client::Message& message) {
     Membership& membership = *membership_;
-    const Position position{message.partition, message.sequence, message.producer_id,
-                            message.producer_seq, message.timestamp_unix_ms};
+    const Position position{message.partition, message.sequence, message.fingerprint,
+                            message.timestamp_unix_ms};
     // After a reconnect the cluster delivers again what the session still has.
     if (!membership.publishing.contains(position)) {
         if (!context_.session.has_room()) return false;

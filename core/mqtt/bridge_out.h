@@ -28,8 +28,8 @@ class Outlet {
     RuleActivity activity() const;
 
   private:
-    // After a restore another message can have the same sequence, so the producer and the timestamp count too.
-    using Position = std::tuple<PartitionIndex, Sequence, ProducerId, ProducerSeq, std::uint64_t>;
+    // After a restore another message can have the same sequence, so the fingerprint and the timestamp count too.
+    using Position = std::tuple<PartitionIndex, Sequence, std::uint64_t, std::uint64_t>;
     // Shared with the callbacks of its messages, which may outlive it.
     struct Membership {
         Membership(const client::ClientEnv& env, client::LinkOptions link,

@@ -27,8 +27,7 @@ mortar::client::Message to_settle(const Message& from) {
     message.delivery_id = mortar::DeliveryId(from.delivery_id);
     message.ownership_epoch = mortar::OwnershipEpoch(from.ownership_epoch);
     message.session = from.session;
-    message.producer_id = mortar::ProducerId(from.producer_id);
-    message.producer_seq = mortar::ProducerSeq(from.producer_seq);
+    message.fingerprint = from.fingerprint;
     message.timestamp_unix_ms = from.timestamp_unix_ms;
     return message;
 }

@@ -29,8 +29,7 @@ Message to_public(mortar::client::Message&& from) {
     message.delivery_id = from.delivery_id.value;
     message.ownership_epoch = from.ownership_epoch.value;
     message.session = from.session;
-    message.producer_id = from.producer_id.value;
-    message.producer_seq = from.producer_seq.value;
+    message.fingerprint = from.fingerprint;
     message.timestamp_unix_ms = from.timestamp_unix_ms;
     for (mortar::wire::Header& header : from.headers)
         message.headers.push_back({std::move(header.name), std::move(header.value)});

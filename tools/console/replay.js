@@ -24,7 +24,7 @@ const HEARTBEAT_MS = 2000;
 const LEAVE_MS = 3000;
 const STALE_MEMBER = ["STALE_GENERATION", "NOT_OWNER", "STALE_OWNER", "UNKNOWN_MEMBER", "UNKNOWN_DELIVERY"];
 
-/** @typedef {import("./cluster.js").Position} Position */
+/** @typedef {import("./cluster.js").Peeked} Peeked */
 /** @typedef {import("../js/src/connection.js").Connection} Connection */
 /** @typedef {import("../js/src/protocol.js").MessageFrame} MessageFrame */
 
@@ -45,7 +45,7 @@ function producerIdOf(text) {
 class Replay {
   #cluster;
   #topic;
-  #position;
+  #shown;
   #link;
   #deadline = now() + CHANGE_MS;
   #groupId = 0;
@@ -58,18 +58,18 @@ class Replay {
 
   /**
    * @param {import("./message.js").Source} source
-   * @param {Position} position
+   * @param {Peeked} shown
    */
-  constructor({ cluster, topic }, position) {
+  constructor({ cluster, topic }, shown) {
     this.#cluster = cluster;
     this.#topic = topic;
-    this.#position = position;
+    this.#shown = shown;
     this.#link = new Link(cluster.settings, {
       hasDownloads: true, onUp() {}, onFatal() {},
       onDown: () => this.#forgetMembership(),
       onNotice: (notice) => this.#onNotice(notice),
       onMessage: (message) => {
-        if (message.partition === position.partition && message.sequence === position.sequence) this.#letter = message;
+        if (message.partition === shown.partition && message.sequence === shown.sequence) this.#letter = message;
       },
     });
   }
@@ -125,7 +125,7 @@ class Replay {
   async #take(connection) {
     while (!this.#letter) {
       if (connection.isEnded || now() >= this.#deadline) throw connectionClosed("the letter was not delivered");
-      const [isSettled] = await this.#cluster.areLettersSettled(this.#topic.name, [this.#position]);
+      const [isSettled] = await this.#cluster.areLettersSettled(this.#topic.name, [this.#shown]);
       if (isSettled) return null;
       if (!this.#member) {
         await this.#join(connection);
@@ -135,6 +135,10 @@ class Replay {
         if (error.name !== "NO_CREDIT") throw error;
         throw refusal("more than 65,535 dead letters, or 256 MiB, wait before this one: replay or purge older ones first");
       });
+    }
+    const { value } = this.#letter.content;
+    if (this.#shown.value.some((byte, index) => byte !== value[index])) {
+      throw new MortarError("OUT_OF_RANGE", "another dead letter now has this sequence, as after a restore: reload the page", "not_executed");
     }
     return this.#letter;
   }
@@ -166,7 +170,7 @@ class Replay {
       this.#groupId = notice.groupId;
     }
     // The letter's partition is kept until the member leaves, or its next owner would replay the letter too.
-    if (notice.isRevoke && notice.partition === this.#position.partition && this.#letter) return;
+    if (notice.isRevoke && notice.partition === this.#shown.partition && this.#letter) return;
     this.#link.connection?.send(controlAckFrame(notice, member ? NoticeResult.OK : NoticeResult.STALE));
   }
 
@@ -179,10 +183,10 @@ class Replay {
 /**
  * Rejects only if the letter is not known to be published. `receipt` is null if it was settled before.
  * @param {import("./message.js").Source} source
- * @param {Position} position
+ * @param {Peeked} shown
  */
-export async function replay(source, position) {
-  const attempt = new Replay(source, position);
+export async function replay(source, shown) {
+  const attempt = new Replay(source, shown);
   try {
     const receipt = await attempt.publish();
     const settleError = receipt && await attempt.settle().then(() => null, (error) => error);

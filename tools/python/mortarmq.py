@@ -393,8 +393,8 @@ class Message(_MessageFields, _Content):
     # These are not fields of the tuple, because programs unpack its twelve.
     headers: Headers = NO_HEADERS
     timestamp_ms: int | None = None
-    # Counts its consumer's subscriptions, because all of the broker's ids can repeat after a restore. None if the application made it.
-    _session: int | None = None
+    # Unique to its subscription, because all of the broker's ids can repeat after a restore. None if the application made it.
+    _session: bytes | None = None
 
     @property
     def is_last_attempt(self) -> bool:
@@ -2636,8 +2636,9 @@ _LOST_ACKS_MAX = 65536
 
 
 def _identity_of(message: Message) -> tuple[int | None, ...]:
-    # After a restore, another message can have the same sequence.
-    return message.partition, message.sequence, message.producer_id, message.producer_seq, message.timestamp_ms
+    # After a restore, another message can have the same sequence. Dead letters have no producer, and can share a timestamp.
+    origin = (message.producer_id, message.producer_seq) if message.producer_id else (hash(message.key), hash(message.value))
+    return (message.partition, message.sequence, *origin, message.timestamp_ms)
 
 
 class LostAcks:
@@ -2744,6 +2745,7 @@ class Settler:
 
 
 import math
+import os
 from typing import Any, Callable, NamedTuple
 
 
@@ -2785,7 +2787,7 @@ class Membership:
         self._revoked: dict[int, tuple[Notice, float]] = {}
         self._topic_id: int | None = None  # from the first subscription on
         self._first_delivery_id = math.inf  # of this subscription
-        self._session = 0
+        self._session = os.urandom(8)
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -2881,7 +2883,7 @@ class Membership:
         self.is_leaving = self._is_joining = False
         self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
-        self._session += 1
+        self._session = os.urandom(8)
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()

@@ -15,6 +15,7 @@ import threading
 import unittest
 
 from python_api_test import BrokerTest, mortarmq, wait_until
+from restores import restore, save_directory
 
 WAIT_SECONDS = 90  # only a failing test waits this long
 
@@ -94,6 +95,18 @@ class Handlers(BrokerTest):
         consumer.run(handled.append)
         self.assertEqual(handled, [])
         self.world.expect_group(acknowledged=0, dead_letters=0, not_yet_settled=1)
+
+    def test_a_closed_consumers_message_settles_nothing_after_a_restore(self):
+        put_back = save_directory(self.world.leader())
+        self.fill("old")
+        with self.client.consume("t", "g") as consumer:
+            old = consumer.receive(WAIT_SECONDS)
+        restore(self.world.leader(), put_back)
+        self.world.fill("new")
+        with self.client.consume("t", "g") as consumer:
+            self.assertEqual(consumer.receive(WAIT_SECONDS).delivery_id, old.delivery_id)
+            self.assertFalse(consumer.ack(old))
+        self.world.expect_group(acknowledged=0)
 
     def test_a_handler_closes_another_consumer_completely(self):
         self.fill("a")

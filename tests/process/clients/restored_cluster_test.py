@@ -5,14 +5,17 @@ import contextlib
 import shutil
 import signal
 import sys
+import threading
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / "kafka"), str(HERE.parent / "lib")]
+sys.path[:0] = [str(HERE.parent / "kafka"), str(HERE.parent / "lib"), str(HERE / "scenarios")]
 from declare_manage import ManageError
 from kafka_case import BIN, KafkaCase, main
+from proxy import Proxy
 from wire_version2 import Connection
 
+ACK = 5
 PYTHON_CLIENT = f"""
 import sys
 sys.path.insert(0, {str(HERE.parents[2] / "tools/python")!r})
@@ -74,6 +77,28 @@ class RestoredCluster(KafkaCase):
         self.start().cli("backup", archive)
         self.restore(archive, "--skip-topics", 20_000)
         self.assertEqual(self.create("t"), 40_001)
+
+    def test_a_running_replay_does_not_settle_another_dead_letter_after_a_restore(self):
+        def reject(value):
+            self.cluster.cli("produce", "t", given=f"{value}\n")
+            self.cluster.cli("consume", "t", "--group", "g", "--count", 1, "--reject")
+
+        archive = self.root / "backup.mmb"
+        self.start()
+        self.create("t")
+        self.cluster.cli("groups", "seek", "g", "--topic", "t", "--to", "earliest", "--yes")
+        self.cluster.cli("backup", archive)
+        reject("old")
+        with contextlib.closing(Proxy(self.cluster.addresses)) as proxy:
+            is_cut = threading.Event()
+            proxy.cut_at_response(ACK, lambda: (proxy.outage(), is_cut.set()))
+            replay = self.background("replay", BIN / "mortarmq", "--addr", proxy.address, "--connect-timeout", 90, "dlq", "replay", "t")
+            self.wait_until(is_cut.is_set, "the first letter's ACK")
+            self.restore(archive)
+            reject("new")
+            proxy.heal()
+            self.assertEqual(replay.finish(), 0)
+        self.assertEqual(self.cluster.cli("consume", "t"), "new\nnew\n")
 
     def test_clients_notice_that_their_id_belongs_to_another_topic(self):
         [node], copy = self.start().nodes, self.root / "copy"

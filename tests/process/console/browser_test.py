@@ -9,6 +9,7 @@ import http.server
 import json
 import os
 import pathlib
+import shutil
 import sys
 import tempfile
 import threading
@@ -138,6 +139,29 @@ class Pages(BrowserCase):
         for route, problem in ({"topic": "none"}, "no topic"), ({"topic": "t", "partition": "9"}, "3 partitions"), ({"topic": "t", "at": "x"}, "whole number"), ({"group": ""}, "name"):
             self.go(**route)
             self.page.says(".console .bad", problem)
+
+    def test_a_page_from_before_a_restore_does_not_replay_another_dead_letter(self):
+        self.start(1)
+        self.client.create_topic("t", 1)
+        self.node.kill()
+        copy = shutil.copytree(self.node.data, self.node.data.with_name("copy"))
+        self.cluster.start()
+        self.new_client().publish("t", "old")
+        self.reject("t", 1)
+        self.sign_in()
+        self.go(topic="t.dlq")
+        self.page.click(".console button", "Replay")
+        self.page.says("dialog", "old")
+        self.node.kill()
+        shutil.rmtree(self.node.data)
+        copy.rename(self.node.data)
+        self.cluster.start()
+        self.new_client().publish("t", "new")
+        self.reject("t", 1)
+        self.page.click("dialog .danger", "Replay")
+        self.page.says("dialog", "dead letter now has this sequence")
+        self.shoot("replay-after-restore")
+        self.assertEqual((self.values("t"), self.client.describe_group("t.dlq").lag), ([b"new"], 1))
 
     def test_values_of_every_kind(self):
         self.start(1)

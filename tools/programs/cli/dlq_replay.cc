@@ -49,9 +49,10 @@ class Replay {
 
   private:
     // What a letter tells of: the group and the record that died in it.
-    using Death = std::tuple<GroupId, PartitionIndex, Sequence>;
+    // With the time, because another record can have the same sequence after a restore.
+    using Death = std::tuple<GroupId, PartitionIndex, Sequence, std::uint64_t>;
     static Death death_of(const wire::Hop& hop) {
-        return {hop.group_id, hop.partition, hop.sequence};
+        return {hop.group_id, hop.partition, hop.sequence, hop.last_failure_unix_ms};
     }
     struct Taken {
         client::Message letter;  // its latest delivery, without key and value

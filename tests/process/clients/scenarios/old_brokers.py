@@ -1,9 +1,12 @@
 """Scenarios for a broker of release 0.1.0, and for a cluster that is still in storage format 1."""
 
+import contextlib
 import itertools
 
 from properties import HEADERS, pick
 from publishing import failure, receipts
+from restores import restore, save_directory
+from wire_version2 import Connection
 from world import numbers, scenario, wait_until
 
 FORMAT_1 = ("--initial-format", "1")
@@ -98,3 +101,26 @@ def client_uses_version_2_after_an_upgrade(world):
     proxy.heal()
     wait_until(lambda: client.publish("after", headers=HEADERS)["event"] == "published", "a publish succeeds")
     assert pick(client.expect("message"), "value", "headers") == [("after", HEADERS)]
+
+
+@scenario()
+def only_the_content_tells_a_message_from_the_one_before_a_restore(world):
+    """Wire version 1 has no timestamps, and these messages have no producer."""
+    def publish(value):
+        with contextlib.closing(Connection(world.leader().address)) as connection:
+            connection.publish(1, value, [])
+
+    world.start()
+    put_back, proxy = save_directory(world.leader()), world.proxy()
+    proxy.refuses_version_2 = True
+    publish(b"hold")
+    consumer = world.consumer(proxy.address)
+    consumer.expect_value("hold")
+    proxy.drop_responses()
+    consumer.call("release")
+    world.expect_group(acknowledged=1)
+    proxy.outage()
+    restore(world.leader(), put_back)
+    publish(b"new")
+    proxy.heal()
+    consumer.expect_value("new")

@@ -19,6 +19,13 @@ def save_directory(node):
     return lambda: copy.rename(node.data)
 
 
+def restore(node, put_back):
+    node.stop()
+    shutil.rmtree(node.data)
+    put_back()
+    node.start()
+
+
 class Restorable:
     """The consumer's handler holds a message that came after the backup."""
 
@@ -31,12 +38,8 @@ class Restorable:
         self.consumer.expect_value("hold")
 
     def restore_and_publish(self, value):
-        node = self.world.leader()
         self.proxy.outage()
-        node.stop()
-        shutil.rmtree(node.data)
-        self.put_back()
-        node.start()
+        restore(self.world.leader(), self.put_back)
         self.world.fill(value)
         self.proxy.heal()
 

@@ -10,8 +10,9 @@ _LOST_ACKS_MAX = 65536
 
 
 def _identity_of(message: Message) -> tuple[int | None, ...]:
-    # After a restore, another message can have the same sequence.
-    return message.partition, message.sequence, message.producer_id, message.producer_seq, message.timestamp_ms
+    # After a restore, another message can have the same sequence. Dead letters have no producer, and can share a timestamp.
+    origin = (message.producer_id, message.producer_seq) if message.producer_id else (hash(message.key), hash(message.value))
+    return (message.partition, message.sequence, *origin, message.timestamp_ms)
 
 
 class LostAcks:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from typing import Any, Callable, NamedTuple
 
 from ._assignment import Assignment
@@ -67,7 +68,7 @@ class Membership:
         self._revoked: dict[int, tuple[Notice, float]] = {}
         self._topic_id: int | None = None  # from the first subscription on
         self._first_delivery_id = math.inf  # of this subscription
-        self._session = 0
+        self._session = os.urandom(8)
         self._failures = 0
         self._retry_at = self._renewed_at = self._sent_at = 0.0
 
@@ -163,7 +164,7 @@ class Membership:
         self.is_leaving = self._is_joining = False
         self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
-        self._session += 1
+        self._session = os.urandom(8)
         self._revoked.clear()
         self.assignment.revoke_all()
         self.holdings.clear()

@@ -58,8 +58,8 @@ class Message(_MessageFields, _Content):
     # These are not fields of the tuple, because programs unpack its twelve.
     headers: Headers = NO_HEADERS
     timestamp_ms: int | None = None
-    # Counts its consumer's subscriptions, because all of the broker's ids can repeat after a restore. None if the application made it.
-    _session: int | None = None
+    # Unique to its subscription, because all of the broker's ids can repeat after a restore. None if the application made it.
+    _session: bytes | None = None
 
     @property
     def is_last_attempt(self) -> bool:

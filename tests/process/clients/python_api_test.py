@@ -217,7 +217,38 @@ class Reconnecting(unittest.TestCase):
             self.assertTrue(least <= min(pauses) < max(pauses) <= most, pauses)
 
 
+class LostAcks(unittest.TestCase):
+    def test_a_message_is_recognized_without_its_producer_only_by_its_timestamp(self):
+        def message(producer_id, timestamp_ms):
+            result = mortarmq.Message(1, 1, 0, 1, 1, 1, 1, producer_id, 0, 0, b"key", b"value")
+            result.timestamp_ms = timestamp_ms
+            return result
+
+        for timestamp_ms, is_same in ((1000, True), (1001, False), (None, False)):
+            acks = importlib.import_module("mortarmq._lost_acks").LostAcks()
+            acks.add(message(7, 1000))
+            self.assertIs(acks.take(message(0, timestamp_ms)), is_same)
+
+
 class Consuming(BrokerTest):
+    def test_the_lost_ack_of_a_copy_with_another_value_counts(self):
+        self.fill("first", "second")
+        with self.client.consume("t", "g") as consumer:
+            for _ in range(2):
+                consumer.nack(consumer.receive(), "reject")
+        wait_until(lambda: self.world.committed("t.dlq") == 2, "both are dead letters")
+        proxy = self.world.proxy()
+        with self.connect(proxy.address).consume("t.dlq", "letters") as consumer:
+            first, second = consumer.receive(), consumer.receive()
+            proxy.black_hole()
+            consumer.ack(first._replace(value={"parsed": True}), wait=False)
+            consumer.wait_joined()  # returns after the ACK is sent
+            proxy.outage()
+            proxy.heal()
+            self.assertTrue(consumer.ack(again := consumer.receive()))
+            self.assertEqual(again.value, second.value)
+            wait_until(lambda: self.client.describe_group("letters").lag == 0, "the first is acknowledged too")
+
     def test_batches_nacks_and_latest(self):
         self.fill("old")
         with self.client.consume("t", "g", start="latest") as consumer:

@@ -124,3 +124,25 @@ def only_the_content_tells_a_message_from_the_one_before_a_restore(world):
     publish(b"new")
     proxy.heal()
     consumer.expect_value("new")
+
+
+@scenario()
+def an_ack_that_was_lost_in_version_1_counts_in_version_2(world):
+    world.start()
+    world.fill("hold", "prefetched")
+    proxy = world.proxy()
+    proxy.refuses_version_2 = True
+    consumer = world.consumer(proxy.address)
+    assert consumer.expect("message")[0]["timestamp_ms"] == 0
+    world.expect_group(in_flight=2)
+    proxy.black_hole()
+    consumer.call("release")
+    consumer.expect_value("prefetched")
+    proxy.outage()
+    proxy.refuses_version_2 = False
+    proxy.heal()
+    world.expect_group(acknowledged=2)
+    world.fill("last")
+    consumer.expect_value("last")
+    assert consumer.events("message")[-1]["timestamp_ms"] > 0
+    assert consumer.received().count("hold") == 1

@@ -86,7 +86,10 @@ class Member:
     def settle(self, settlement: Settlement, only_if_held: bool = False) -> None:
         delivery = self._group.holdings.remove(settlement.message)
         if delivery:
-            settlement.delivery_id = delivery.latest_id
+            # The application may have passed a copy with another value.
+            settlement.message, settlement.delivery_id = delivery.message, delivery.latest_id
+        else:
+            settlement.is_remembered_if_lost = False
         may_count = delivery or (not only_if_held and self._group.has_delivered(settlement.message))
         if self._group.subscription and not self._group.is_leaving and may_count:
             self.settler.start(settlement)

@@ -16,6 +16,7 @@ class Settlement:
     def __init__(self, message: Message, verdict: str, deadline: float | None = None, promise: Promise | None = None) -> None:
         self.message, self.verdict, self.deadline, self.promise = message, verdict, deadline, promise
         self.delivery_id = message.delivery_id
+        self.is_remembered_if_lost = verdict == "ack" and deadline is None
         self.failures, self.retry_at = 0, 0.0
         self.refusal: Refused | None = None
 
@@ -79,5 +80,5 @@ class Settler:
                 logger.warning("%s", error)
         elif settlement.promise:
             settlement.promise.set_result(result)
-        elif not result and settlement.verdict == "ack" and settlement.deadline is None:
+        elif not result and settlement.is_remembered_if_lost:
             self.lost_acks.add(settlement.message)

@@ -451,6 +451,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     delivery.ownership_epoch = msg.ownership_epoch;
     delivery.bytes = msg.key.size() + msg.value.size();
     delivery.leased_at = env_.clock.now();
+    delivery.fingerprint = fingerprint_of(msg);
     Delivery* added = sub_.held.add(msg.delivery_id, delivery);
     if (added == nullptr) {
         link_.restart(
@@ -474,7 +475,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     message.is_tombstone = (msg.flags & wire::MSG_FLAG_TOMBSTONE) != 0;
     message.producer_id = msg.producer_id;
     message.producer_seq = msg.producer_seq;
-    message.fingerprint = fingerprint_of(msg);
+    message.fingerprint = delivery.fingerprint;
     message.session = link_.session();
     message.key = as_string_view(msg.key);
     message.value = as_string_view(msg.value);
@@ -484,7 +485,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
         message.timestamp_unix_ms = msg.properties->timestamp_unix_ms;
         message.headers = std::move(headers).value();
     }
-    if (unconfirmed_acks_.contains(identity_of(message))) {
+    if (unconfirmed_acks_.contains(message.identity())) {
         settle_again(msg.delivery_id, *added);
         return;
     }

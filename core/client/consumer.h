@@ -91,8 +91,12 @@ struct Message {
     std::vector<wire::Header> headers = {};
     // Encoded KafkaFields, if a Kafka producer wrote it. Only a Reader that asks for them gets them.
     ByteVector kafka_fields = {};
-    bool is_tombstone = false;      // or the dead letter of one
-    std::uint64_t fingerprint = 0;  // for MessageIdentity
+    bool is_tombstone = false;  // or the dead letter of one
+    std::uint64_t fingerprint = NO_FINGERPRINT;
+
+    MessageIdentity identity() const {
+        return {partition, sequence, fingerprint, timestamp_unix_ms};
+    }
 };
 
 struct ConsumerStats {
@@ -250,7 +254,9 @@ class Consumer : private LinkHandler {
     void confirm(const Settlement& settlement, const Delivery& delivery);
     // The group has been moved since, and wants this message once more.
     bool is_of_earlier_group(const Message& message) const;
-    static MessageIdentity identity_of(const Message& message);
+    // nullptr if its session has ended, or its partition was given back.
+    Delivery* find_held(const Message& message);
+    void remember_ack(const Message& message);
     static void answer_waiter(const Settlement& settlement, Result<void> result);
     // An answer of an ended session must not touch the present one.
     Link::Answer in_session(std::function<void(Result<ByteSpan>)> then);

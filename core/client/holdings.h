@@ -45,6 +45,7 @@ struct Delivery {
     int refusal_count = 0;  // of its settlement
     // Of the latest copy, if the broker sent the message again while it was held. The broker knows it by this id only.
     std::optional<DeliveryId> redelivery_id = {};
+    std::uint64_t fingerprint = 0;  // of its MessageIdentity
 };
 
 class Holdings {

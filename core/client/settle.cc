@@ -9,12 +9,12 @@
 namespace mortar::client {
 
 void Consumer::ack(const Message& message) {
-    if (!is_of_earlier_group(message)) unconfirmed_acks_.add(identity_of(message));
+    remember_ack(message);
     settle(message, {.delivery_id = message.delivery_id, .waiter = nullptr});
 }
 
 Result<void> Consumer::ack_and_wait(Fiber& fiber, const Message& message, MonoTime deadline) {
-    if (!is_of_earlier_group(message)) unconfirmed_acks_.add(identity_of(message));
+    remember_ack(message);
     auto waiter = std::make_shared<AckWaiter>();
     settle(message, {.delivery_id = message.delivery_id, .waiter = waiter});
     if (!waiter->result) flush_batch();
@@ -57,10 +57,17 @@ Result<void> Consumer::flush(Fiber& fiber, MonoTime deadline) {
     return {};
 }
 
+Delivery* Consumer::find_held(const Message& message) {
+    if (!sub_.is_active || message.session != link_.session()) return nullptr;
+    Delivery* delivery = sub_.held.find(message.delivery_id);
+    if (delivery == nullptr || message.fingerprint == NO_FINGERPRINT) return delivery;
+    // After a restore, a closed consumer's message can have the session and the delivery id of another one.
+    return message.fingerprint == delivery->fingerprint ? delivery : nullptr;
+}
+
 void Consumer::settle(const Message& message, Settlement settlement) {
-    const bool is_present = sub_.is_active && message.session == link_.session();
-    Delivery* delivery = is_present ? sub_.held.find(message.delivery_id) : nullptr;
-    // Its session ended, or its partition was given back: it comes again, or came already. An ack of it counts for that copy.
+    Delivery* delivery = find_held(message);
+    // It comes again, or came already. An ack of it counts for that copy.
     if (delivery == nullptr) {
         answer_waiter(
             settlement,
@@ -100,7 +107,7 @@ bool Consumer::is_of_earlier_group(const Message& message) const {
 
 void Consumer::settle_queued_copy(const Message& message) {
     const auto copy = std::find_if(queue_.begin(), queue_.end(), [&](const Message& queued) {
-        return identity_of(queued).matches(identity_of(message));
+        return queued.identity().matches(message.identity());
     });
     if (copy == queue_.end()) return;
     const DeliveryId delivery_id = copy->delivery_id;
@@ -257,8 +264,13 @@ void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
     answer_waiter(settlement, {});
 }
 
-MessageIdentity Consumer::identity_of(const Message& message) {
-    return {message.partition, message.sequence, message.fingerprint, message.timestamp_unix_ms};
+void Consumer::remember_ack(const Message& message) {
+    if (is_of_earlier_group(message)) return;
+    MessageIdentity identity = message.identity();
+    if (identity.fingerprint == NO_FINGERPRINT) {
+        if (const Delivery* held = find_held(message)) identity.fingerprint = held->fingerprint;
+    }
+    unconfirmed_acks_.add(identity);
 }
 
 void Consumer::answer_waiter(const Settlement& settlement, Result<void> result) {

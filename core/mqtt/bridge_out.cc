@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "core/fiber/deadline.h"
 #include "core/meta/catalog.h"
 #include "core/mqtt/envelope.h"
@@ -92,10 +94,13 @@ Result<void> Outlet::forward_all(Fiber& fiber, const std::string& action) {
 // False if the session has no room. Otherwise the message is moved from.
 bool Outlet::forward(client::Message& message) {
     Membership& membership = *membership_;
-    const Position position{message.partition, message.sequence, message.fingerprint,
-                            message.timestamp_unix_ms};
+    const std::pair position(message.partition, message.sequence);
+    const auto [first, last] = membership.publishing.equal_range(position);
     // After a reconnect the cluster delivers again what the session still has.
-    if (!membership.publishing.contains(position)) {
+    auto pending = std::find_if(first, last, [&message](const auto& each) {
+        return each.second.identity().matches(message.identity());
+    });
+    if (pending == last) {
         if (!context_.session.has_room()) return false;
         Result<std::string> mqtt_topic = route(message);
         if (!mqtt_topic.ok()) {
@@ -109,18 +114,20 @@ bool Outlet::forward(client::Message& message) {
             reject(membership, message, "it is larger than mqtt.packet_bytes_max");
             return true;
         }
+        pending = membership.publishing.emplace(position, client::Message());
         const Result<void> accepted = context_.session.publish_async(
             std::move(*mqtt_topic), std::move(payload), 1, rule_.retain,
-            [this, owner = membership_, position](const Result<void>& published) {
-                on_published(*owner, position, published);
+            [this, owner = membership_, pending](const Result<void>& published) {
+                on_published(*owner, pending, published);
             });
         if (!accepted.ok()) {
+            membership.publishing.erase(pending);
             reject(membership, message, accepted.error().detail);
             return true;
         }
     }
     message.value = std::string();
-    membership.publishing[position] = std::move(message);
+    pending->second = std::move(message);
     return true;
 }
 
@@ -135,9 +142,9 @@ Result<std::string> Outlet::route(const client::Message& message) {
     return make_error(ErrorCode::INVALID_ARGUMENT, "it would loop through " + *loop);
 }
 
-void Outlet::on_published(Membership& membership, Position position,
+void Outlet::on_published(Membership& membership, ByPosition::iterator pending,
                           const Result<void>& published) {
-    const auto entry = membership.publishing.extract(position);
+    const auto entry = membership.publishing.extract(pending);
     if (published.ok()) {
         ++context_.counters.out_published;
         ++settled_count_;

@@ -6,7 +6,6 @@
 
 #include <map>
 #include <memory>
-#include <tuple>
 #include <utility>
 
 #include "core/client/consumer.h"
@@ -28,8 +27,8 @@ class Outlet {
     RuleActivity activity() const;
 
   private:
-    // After a restore another message can have the same sequence, so the fingerprint and the timestamp count too.
-    using Position = std::tuple<PartitionIndex, Sequence, std::uint64_t, std::uint64_t>;
+    // After a restore, two messages can have the same position.
+    using ByPosition = std::multimap<std::pair<PartitionIndex, Sequence>, client::Message>;
     // Shared with the callbacks of its messages, which may outlive it.
     struct Membership {
         Membership(const client::ClientEnv& env, client::LinkOptions link,
@@ -37,7 +36,7 @@ class Outlet {
             : consumer(env, std::move(link), std::move(options)) {}
         client::Consumer consumer;
         // The latest delivery of each message that the session has, without its value.
-        std::map<Position, client::Message> publishing;
+        ByPosition publishing;
         bool must_leave = false;  // the session has given up some of them
     };
 
@@ -45,7 +44,8 @@ class Outlet {
     Result<void> forward_all(Fiber& fiber, const std::string& action);
     bool forward(client::Message& message);
     Result<std::string> route(const client::Message& message);
-    void on_published(Membership& membership, Position position, const Result<void>& published);
+    void on_published(Membership& membership, ByPosition::iterator pending,
+                      const Result<void>& published);
     void reject(Membership& membership, const client::Message& message, const std::string& why);
 
     BridgeContext& context_;

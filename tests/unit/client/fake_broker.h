@@ -212,6 +212,8 @@ class FakeBroker {
         return static_cast<std::size_t>(std::count_if(
             seen.begin(), seen.end(), [&](const SeenFrame& frame) { return frame.op == op; }));
     }
+    // As after a return to a copy of the data directory.
+    void repeat_delivery_ids() { delivery_count_ = 0; }
     // The next loop of each connection ends it.
     void drop_connections() { ++drop_generation_; }
     // The next loop of the connection with the member sends the NOTICE; nothing when it has, or lacks, the partition by then.

@@ -232,22 +232,20 @@ class LostAcks(unittest.TestCase):
 
 class Consuming(BrokerTest):
     def test_the_lost_ack_of_a_copy_with_another_value_counts(self):
-        self.fill("first", "second")
-        with self.client.consume("t", "g") as consumer:
-            for _ in range(2):
-                consumer.nack(consumer.receive(), "reject")
-        wait_until(lambda: self.world.committed("t.dlq") == 2, "both are dead letters")
-        proxy = self.world.proxy()
-        with self.connect(proxy.address).consume("t.dlq", "letters") as consumer:
-            first, second = consumer.receive(), consumer.receive()
-            proxy.black_hole()
-            consumer.ack(first._replace(value={"parsed": True}), wait=False)
-            consumer.wait_joined()  # returns after the ACK is sent
-            proxy.outage()
-            proxy.heal()
-            self.assertTrue(consumer.ack(again := consumer.receive()))
-            self.assertEqual(again.value, second.value)
-            wait_until(lambda: self.client.describe_group("letters").lag == 0, "the first is acknowledged too")
+        with World(sys.argv[1], None) as world:
+            world.start()
+            world.fill("rejected")
+            world.leader().cli("consume", "t", "--group", "other", "--count", "1", "--reject")
+            proxy = world.proxy()
+            with mortarmq.Client(proxy.address) as client, client.consume("t.dlq", "g") as consumer:
+                letter = consumer.receive(60)
+                proxy.black_hole()
+                consumer.ack(letter._replace(value={"parsed": True}), wait=False)
+                self.assertIsNone(consumer.receive(0))  # returns after the ACK is sent
+                proxy.outage()
+                proxy.heal()
+                world.expect_group(acknowledged=1)
+                self.assertIsNone(consumer.receive(0))
 
     def test_batches_nacks_and_latest(self):
         self.fill("old")

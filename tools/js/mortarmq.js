@@ -1536,6 +1536,284 @@ class Message extends StoredMessage {
   }
 }
 
+// ---- partition_queue.js
+// The unconfirmed messages of one partition. They are stored in order and once each, because the broker recognizes a resent
+// message by its producer id and number, and accepts numbers only without gaps.
+//
+// A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
+
+const PARTITION_WINDOW = 1024;
+const OFFLINE_AVOIDED_MS = 60000;
+
+// Whether the broker refuses this message for its key, its headers or its dead-letter envelope, and would take another one.
+const isOwnRefusal = ({ kind }, { name }) =>
+  name === "INVALID_HEADERS" || (kind !== "plain" && ["UPGRADE_REQUIRED", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name));
+
+class PartitionQueue {
+  #owner;
+  #topic;
+  #index;
+  #producerId = null;
+  #lastNumber = 0;
+  #unnumbered = [];
+  #numbered = [];
+  #sentCount = 0; // of #numbered, since the last failure
+  #inFlightCount = 0;
+  #failure = null; // nothing is sent until every request in flight has its response
+  #ownRefusals = new Map(); // among those responses
+  #failures = 0;
+  #isPaused = false;
+  #avoidedUntil = 0;
+  lastError = null;
+
+  constructor(owner, topic, index) {
+    this.#owner = owner;
+    this.#topic = topic;
+    this.#index = index;
+  }
+
+  // By messages without a key, because the partition was offline.
+  get isAvoided() { return this.#avoidedUntil > 0 && now() < this.#avoidedUntil; }
+
+  get isSendable() {
+    if (this.#failure || this.#isPaused) return false;
+    // An expired message is resent only if it may be stored and live ones were numbered after it. No more are added to those.
+    const resend = this.#numbered[this.#sentCount];
+    if (resend) return !resend.isSettled || (resend.mayBeStored && !this.#numbered[this.#numbered.length - 1].isSettled);
+    return this.#unnumbered.length > 0 && this.#numbered.length < PARTITION_WINDOW && !this.#numbered[0]?.isSettled;
+  }
+
+  add(publication) {
+    this.#unnumbered.push(publication);
+    this.#offer();
+  }
+
+  // Sends one message and returns its size, or 0 if the topic must be confirmed first.
+  sendNext(connection, onResponse) {
+    if (!this.#topic.isConfirmedOn(connection)) {
+      this.#confirmTopic(connection);
+      return 0;
+    }
+    if (this.#sentCount === this.#numbered.length) this.#numberNext();
+    const publication = this.#numbered[this.#sentCount++];
+    const { frame } = publication.draft;
+    publication.isInFlight = true;
+    this.#inFlightCount += 1;
+    const onResult = (error, result) => {
+      this.#onResponse(connection, publication, error ? explainRefusedMark(error) : readReceipt(result, this.#index));
+      onResponse(frame.length);
+    };
+    if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);
+    else if (publication.kind === "replay") connection.send(withoutProperties(frame), onResult);
+    else connection.refuseInTurn("headers", onResult); // that broker would drop them
+    return frame.length;
+  }
+
+  // Call it after messages have expired. They expire in the order in which they were added.
+  dropExpired() {
+    while (this.#unnumbered[0]?.isSettled) this.#owner.release((this.#unnumbered.shift()));
+    if (this.#inFlightCount > 0) return;
+    // The broker cannot have stored anything behind a message that it does not have.
+    const gap = this.#numbered.findIndex((each) => each.isSettled && !each.mayBeStored);
+    if (gap >= 0) this.#renumberFrom(gap);
+    if (this.#numbered.length > 0 && this.#numbered.every((each) => each.isSettled)) this.#renumberFrom(0);
+    this.#offer();
+  }
+
+  async #confirmTopic(connection) {
+    this.#isPaused = true;
+    const error = await this.#topic.confirm(connection);
+    this.lastError = error ?? this.lastError;
+    // The broker limits how many connections look up at once, which many clients do after a failover.
+    if (error && (shouldRetry(error) || error.name === "QUOTA_EXCEEDED")) await connection.pause(backoffMs(++this.#failures, 20, 500));
+    else if (error) for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
+    this.#isPaused = false;
+    this.dropExpired();
+  }
+
+  #offer() {
+    if (this.isSendable) this.#owner.onSendable(this);
+  }
+
+  #numberNext() {
+    if (!this.#producerId) this.#lastNumber = 0;
+    this.#producerId ??= this.#owner.newProducerId();
+    const publication = (this.#unnumbered.shift());
+    publication.number = ++this.#lastNumber;
+    addressPub(publication.draft, this.#topic.id, this.#index, this.#producerId, publication.number);
+    this.#numbered.push(publication);
+  }
+
+  // Gives up the producer id. Those of the messages that the application still waits for go out under the next one.
+  #renumberFrom(position) {
+    const taken = this.#numbered.splice(position);
+    for (const publication of taken) {
+      publication.mayBeStored = false;
+      if (publication.isSettled) this.#owner.release(publication);
+    }
+    this.#unnumbered = taken.filter((each) => !each.isSettled).concat(this.#unnumbered);
+    this.#sentCount = Math.min(this.#sentCount, position);
+    this.#producerId = null;
+  }
+
+  #onResponse(connection, publication, response) {
+    publication.isInFlight = false;
+    this.#inFlightCount -= 1;
+    if (response instanceof Error) {
+      // The first failure is the cause. Those behind it follow from it.
+      this.#failure ??= response;
+      if (isOwnRefusal(publication, response)) this.#ownRefusals.set(publication, response);
+      publication.mayBeStored ||= response.outcome === "unknown";
+    } else {
+      if (this.#numbered[0] === publication) this.#numbered.shift();
+      else this.#numbered.splice(this.#numbered.indexOf(publication), 1);
+      this.#sentCount -= 1;
+      this.#failures = 0;
+      this.lastError = null;
+      this.#owner.confirm(publication, response);
+      this.#owner.release(publication);
+    }
+    if (this.#failure && this.#inFlightCount === 0) this.#recover(connection, this.#failure);
+    else if (this.#numbered[0]?.isSettled) this.dropExpired();
+    else this.#offer();
+  }
+
+  #recover(connection, error) {
+    this.#failure = null;
+    this.#sentCount = 0;
+    this.lastError = error;
+    if (error.name === "DIVERGENT_COMMITTED") this.#avoidedUntil = now() + OFFLINE_AVOIDED_MS;
+    const [first] = this.#numbered;
+    const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
+    if (isForgotten && first.number > 1 && !first.mayBeStored) {
+      this.#renumberFrom(0);
+    } else if (this.#ownRefusals.has(first)) {
+      // The others go on under a new producer id, except those that the old one may have stored.
+      for (const publication of this.#numbered) {
+        const refusal = this.#ownRefusals.get(publication);
+        if (refusal || (first.mayBeStored && publication.mayBeStored)) this.#owner.fail(publication, refusal ?? error);
+      }
+      this.#renumberFrom(0);
+    } else if (isForgotten || !shouldRetry(error)) {
+      // Waiting messages fail too, so that the application can publish them all again in order.
+      for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
+    } else if (!connection.isEnded) {
+      this.#isPaused = true;
+      connection.pause(backoffMs(++this.#failures, 20, 500)).then(() => {
+        this.#isPaused = false;
+        this.#offer();
+      });
+    }
+    this.#ownRefusals.clear();
+    this.dropExpired();
+  }
+}
+
+// ---- topic_router.js
+// Looks up one topic, and assigns its messages to partitions.
+
+function hashKey(key) {
+  let hash = 2166136261; // FNV-1a, as in every client
+  for (let i = 0; i < key.length; ++i) hash = Math.imul(hash ^ key[i], 16777619);
+  return hash >>> 0;
+}
+
+class TopicRouter {
+  #link;
+  #owner;
+  #name;
+  #unrouted = [];
+  #queues = [];
+  topicId = null;
+  #isLookingUp = false;
+  #roundRobin = Math.floor(Math.random() * 1024); // short-lived producers must not all start with partition 0
+
+  constructor(link, owner, name) {
+    this.#link = link;
+    this.#owner = owner;
+    this.#name = name;
+  }
+
+  get isUnused() { return this.#queues.length === 0 && this.#unrouted.length === 0; }
+
+  add(publication) {
+    if (this.#queues.length === 0) {
+      this.#unrouted.push(publication);
+      if (!this.#isLookingUp) this.#lookUp();
+      return;
+    }
+    publication.queue = this.#queues[(publication.keyHash ?? this.#nextTurn()) % this.#queues.length];
+    publication.queue.add(publication);
+  }
+
+  dropExpired() {
+    while (this.#unrouted[0]?.isSettled) this.#owner.release((this.#unrouted.shift()));
+  }
+
+  #nextTurn() {
+    const count = this.#queues.length;
+    for (let left = count; left > 0 && this.#queues[this.#roundRobin % count].isAvoided; --left) this.#roundRobin += 1;
+    return this.#roundRobin++;
+  }
+
+  // Goes on for as long as a message waits.
+  async #lookUp() {
+    this.#isLookingUp = true;
+    while (this.#unrouted.length > 0) {
+      const { deadline } = this.#unrouted[this.#unrouted.length - 1];
+      try {
+        const { id, partitionCount } = await this.#link.request(declareFrame(this.#name, Declare.LOOKUP), readTopic, deadline);
+        this.topicId = id;
+        const topic = new BoundTopic(this.#name, id, this.#link.connection);
+        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, topic, index));
+        for (const publication of this.#unrouted.splice(0)) this.add(publication);
+      } catch (thrown) {
+        const error = (thrown);
+        if (error.name === "TIMED_OUT") error.message = `the topic could not be looked up in time; ${this.#link.status}`;
+        const failed = this.#unrouted.filter((each) => error.name !== "TIMED_OUT" || each.deadline <= deadline);
+        for (const publication of this.#unrouted.splice(0, failed.length)) {
+          this.#owner.fail(publication, error);
+          this.#owner.release(publication);
+        }
+      }
+    }
+    this.#isLookingUp = false;
+  }
+}
+
+// ---- unconfirmed_acks.js
+// ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application.
+
+const UNCONFIRMED_ACKS_MAX = 65536;
+
+// After a restore, another message can have the same sequence. Dead letters have no producer, and can share a timestamp.
+function identityOf({ origin, content }) {
+  const hasProducer = origin[0] !== 0 || origin[1] !== 0;
+  return { hasProducer, origin: hasProducer ? origin : [hashKey(content.key), hashKey(content.value)], timestampMs: content.timestampMs };
+}
+
+class UnconfirmedAcks {
+  #messages = new Map(); // by partition and sequence
+
+  add({ name, identity }) {
+    this.#messages.set(name, identity);
+    if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
+  }
+
+  has({ name, identity }) {
+    const known = this.#messages.get(name);
+    if (!known) return false;
+    const hasTimestamps = identity.timestampMs !== null && known.timestampMs !== null;
+    if (hasTimestamps && identity.timestampMs !== known.timestampMs) return false;
+    // Compaction removes the producer of a Kafka batch.
+    return identity.hasProducer === known.hasProducer ? identity.origin.every((word, index) => word === known.origin[index]) : hasTimestamps;
+  }
+
+  confirm({ name }) { this.#messages.delete(name); }
+
+  clear() { this.#messages.clear(); }
+}
+
 // ---- deliveries.js
 // The messages that one subscription holds: their queue, their leases, and their ACKs and NACKs.
 
@@ -1570,7 +1848,7 @@ class Deliveries {
       original.leasedAt = now();
       return null;
     }
-    const delivery = { name, frame, leasedAt: now(), settled: null };
+    const delivery = { name, frame, identity: identityOf(frame), leasedAt: now(), settled: null };
     this.#unsettled.set(name, delivery);
     if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);
@@ -1830,280 +2108,6 @@ class Subscription {
     }
     this.pull();
   }
-}
-
-// ---- partition_queue.js
-// The unconfirmed messages of one partition. They are stored in order and once each, because the broker recognizes a resent
-// message by its producer id and number, and accepts numbers only without gaps.
-//
-// A message gets its number when it is first sent. It may move to a new producer id only if no attempt can have stored it.
-
-const PARTITION_WINDOW = 1024;
-const OFFLINE_AVOIDED_MS = 60000;
-
-// Whether the broker refuses this message for its key, its headers or its dead-letter envelope, and would take another one.
-const isOwnRefusal = ({ kind }, { name }) =>
-  name === "INVALID_HEADERS" || (kind !== "plain" && ["UPGRADE_REQUIRED", "MALFORMED_PAYLOAD", "DLQ_PATH_OVERFLOW"].includes(name));
-
-class PartitionQueue {
-  #owner;
-  #topic;
-  #index;
-  #producerId = null;
-  #lastNumber = 0;
-  #unnumbered = [];
-  #numbered = [];
-  #sentCount = 0; // of #numbered, since the last failure
-  #inFlightCount = 0;
-  #failure = null; // nothing is sent until every request in flight has its response
-  #ownRefusals = new Map(); // among those responses
-  #failures = 0;
-  #isPaused = false;
-  #avoidedUntil = 0;
-  lastError = null;
-
-  constructor(owner, topic, index) {
-    this.#owner = owner;
-    this.#topic = topic;
-    this.#index = index;
-  }
-
-  // By messages without a key, because the partition was offline.
-  get isAvoided() { return this.#avoidedUntil > 0 && now() < this.#avoidedUntil; }
-
-  get isSendable() {
-    if (this.#failure || this.#isPaused) return false;
-    // An expired message is resent only if it may be stored and live ones were numbered after it. No more are added to those.
-    const resend = this.#numbered[this.#sentCount];
-    if (resend) return !resend.isSettled || (resend.mayBeStored && !this.#numbered[this.#numbered.length - 1].isSettled);
-    return this.#unnumbered.length > 0 && this.#numbered.length < PARTITION_WINDOW && !this.#numbered[0]?.isSettled;
-  }
-
-  add(publication) {
-    this.#unnumbered.push(publication);
-    this.#offer();
-  }
-
-  // Sends one message and returns its size, or 0 if the topic must be confirmed first.
-  sendNext(connection, onResponse) {
-    if (!this.#topic.isConfirmedOn(connection)) {
-      this.#confirmTopic(connection);
-      return 0;
-    }
-    if (this.#sentCount === this.#numbered.length) this.#numberNext();
-    const publication = this.#numbered[this.#sentCount++];
-    const { frame } = publication.draft;
-    publication.isInFlight = true;
-    this.#inFlightCount += 1;
-    const onResult = (error, result) => {
-      this.#onResponse(connection, publication, error ? explainRefusedMark(error) : readReceipt(result, this.#index));
-      onResponse(frame.length);
-    };
-    if (connection.version > 1 || publication.kind === "plain") connection.send(frame, onResult);
-    else if (publication.kind === "replay") connection.send(withoutProperties(frame), onResult);
-    else connection.refuseInTurn("headers", onResult); // that broker would drop them
-    return frame.length;
-  }
-
-  // Call it after messages have expired. They expire in the order in which they were added.
-  dropExpired() {
-    while (this.#unnumbered[0]?.isSettled) this.#owner.release((this.#unnumbered.shift()));
-    if (this.#inFlightCount > 0) return;
-    // The broker cannot have stored anything behind a message that it does not have.
-    const gap = this.#numbered.findIndex((each) => each.isSettled && !each.mayBeStored);
-    if (gap >= 0) this.#renumberFrom(gap);
-    if (this.#numbered.length > 0 && this.#numbered.every((each) => each.isSettled)) this.#renumberFrom(0);
-    this.#offer();
-  }
-
-  async #confirmTopic(connection) {
-    this.#isPaused = true;
-    const error = await this.#topic.confirm(connection);
-    this.lastError = error ?? this.lastError;
-    // The broker limits how many connections look up at once, which many clients do after a failover.
-    if (error && (shouldRetry(error) || error.name === "QUOTA_EXCEEDED")) await connection.pause(backoffMs(++this.#failures, 20, 500));
-    else if (error) for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
-    this.#isPaused = false;
-    this.dropExpired();
-  }
-
-  #offer() {
-    if (this.isSendable) this.#owner.onSendable(this);
-  }
-
-  #numberNext() {
-    if (!this.#producerId) this.#lastNumber = 0;
-    this.#producerId ??= this.#owner.newProducerId();
-    const publication = (this.#unnumbered.shift());
-    publication.number = ++this.#lastNumber;
-    addressPub(publication.draft, this.#topic.id, this.#index, this.#producerId, publication.number);
-    this.#numbered.push(publication);
-  }
-
-  // Gives up the producer id. Those of the messages that the application still waits for go out under the next one.
-  #renumberFrom(position) {
-    const taken = this.#numbered.splice(position);
-    for (const publication of taken) {
-      publication.mayBeStored = false;
-      if (publication.isSettled) this.#owner.release(publication);
-    }
-    this.#unnumbered = taken.filter((each) => !each.isSettled).concat(this.#unnumbered);
-    this.#sentCount = Math.min(this.#sentCount, position);
-    this.#producerId = null;
-  }
-
-  #onResponse(connection, publication, response) {
-    publication.isInFlight = false;
-    this.#inFlightCount -= 1;
-    if (response instanceof Error) {
-      // The first failure is the cause. Those behind it follow from it.
-      this.#failure ??= response;
-      if (isOwnRefusal(publication, response)) this.#ownRefusals.set(publication, response);
-      publication.mayBeStored ||= response.outcome === "unknown";
-    } else {
-      if (this.#numbered[0] === publication) this.#numbered.shift();
-      else this.#numbered.splice(this.#numbered.indexOf(publication), 1);
-      this.#sentCount -= 1;
-      this.#failures = 0;
-      this.lastError = null;
-      this.#owner.confirm(publication, response);
-      this.#owner.release(publication);
-    }
-    if (this.#failure && this.#inFlightCount === 0) this.#recover(connection, this.#failure);
-    else if (this.#numbered[0]?.isSettled) this.dropExpired();
-    else this.#offer();
-  }
-
-  #recover(connection, error) {
-    this.#failure = null;
-    this.#sentCount = 0;
-    this.lastError = error;
-    if (error.name === "DIVERGENT_COMMITTED") this.#avoidedUntil = now() + OFFLINE_AVOIDED_MS;
-    const [first] = this.#numbered;
-    const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
-    if (isForgotten && first.number > 1 && !first.mayBeStored) {
-      this.#renumberFrom(0);
-    } else if (this.#ownRefusals.has(first)) {
-      // The others go on under a new producer id, except those that the old one may have stored.
-      for (const publication of this.#numbered) {
-        const refusal = this.#ownRefusals.get(publication);
-        if (refusal || (first.mayBeStored && publication.mayBeStored)) this.#owner.fail(publication, refusal ?? error);
-      }
-      this.#renumberFrom(0);
-    } else if (isForgotten || !shouldRetry(error)) {
-      // Waiting messages fail too, so that the application can publish them all again in order.
-      for (const publication of [...this.#numbered, ...this.#unnumbered]) this.#owner.fail(publication, error);
-    } else if (!connection.isEnded) {
-      this.#isPaused = true;
-      connection.pause(backoffMs(++this.#failures, 20, 500)).then(() => {
-        this.#isPaused = false;
-        this.#offer();
-      });
-    }
-    this.#ownRefusals.clear();
-    this.dropExpired();
-  }
-}
-
-// ---- topic_router.js
-// Looks up one topic, and assigns its messages to partitions.
-
-function hashKey(key) {
-  let hash = 2166136261; // FNV-1a, as in every client
-  for (let i = 0; i < key.length; ++i) hash = Math.imul(hash ^ key[i], 16777619);
-  return hash >>> 0;
-}
-
-class TopicRouter {
-  #link;
-  #owner;
-  #name;
-  #unrouted = [];
-  #queues = [];
-  topicId = null;
-  #isLookingUp = false;
-  #roundRobin = Math.floor(Math.random() * 1024); // short-lived producers must not all start with partition 0
-
-  constructor(link, owner, name) {
-    this.#link = link;
-    this.#owner = owner;
-    this.#name = name;
-  }
-
-  get isUnused() { return this.#queues.length === 0 && this.#unrouted.length === 0; }
-
-  add(publication) {
-    if (this.#queues.length === 0) {
-      this.#unrouted.push(publication);
-      if (!this.#isLookingUp) this.#lookUp();
-      return;
-    }
-    publication.queue = this.#queues[(publication.keyHash ?? this.#nextTurn()) % this.#queues.length];
-    publication.queue.add(publication);
-  }
-
-  dropExpired() {
-    while (this.#unrouted[0]?.isSettled) this.#owner.release((this.#unrouted.shift()));
-  }
-
-  #nextTurn() {
-    const count = this.#queues.length;
-    for (let left = count; left > 0 && this.#queues[this.#roundRobin % count].isAvoided; --left) this.#roundRobin += 1;
-    return this.#roundRobin++;
-  }
-
-  // Goes on for as long as a message waits.
-  async #lookUp() {
-    this.#isLookingUp = true;
-    while (this.#unrouted.length > 0) {
-      const { deadline } = this.#unrouted[this.#unrouted.length - 1];
-      try {
-        const { id, partitionCount } = await this.#link.request(declareFrame(this.#name, Declare.LOOKUP), readTopic, deadline);
-        this.topicId = id;
-        const topic = new BoundTopic(this.#name, id, this.#link.connection);
-        this.#queues = Array.from({ length: Math.max(partitionCount, 1) }, (_, index) => new PartitionQueue(this.#owner, topic, index));
-        for (const publication of this.#unrouted.splice(0)) this.add(publication);
-      } catch (thrown) {
-        const error = (thrown);
-        if (error.name === "TIMED_OUT") error.message = `the topic could not be looked up in time; ${this.#link.status}`;
-        const failed = this.#unrouted.filter((each) => error.name !== "TIMED_OUT" || each.deadline <= deadline);
-        for (const publication of this.#unrouted.splice(0, failed.length)) {
-          this.#owner.fail(publication, error);
-          this.#owner.release(publication);
-        }
-      }
-    }
-    this.#isLookingUp = false;
-  }
-}
-
-// ---- unconfirmed_acks.js
-// ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application.
-
-const UNCONFIRMED_ACKS_MAX = 65536;
-
-// Dead letters have no producer, and can share a timestamp.
-const fingerprintOf = ({ origin, content }) => (origin[0] || origin[1] ? origin : [0, 0, hashKey(content.key), hashKey(content.value)]);
-
-class UnconfirmedAcks {
-  #messages = new Map(); // by partition and sequence
-
-  add({ name, frame }) {
-    this.#messages.set(name, { fingerprint: fingerprintOf(frame), timestampMs: frame.content.timestampMs });
-    if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
-  }
-
-  // After a restore, another message can have the same sequence. Wire version 1 has no timestamps.
-  has({ name, frame }) {
-    const known = this.#messages.get(name);
-    if (!known || fingerprintOf(frame).some((word, index) => word !== known.fingerprint[index])) return false;
-    const { timestampMs } = frame.content;
-    return timestampMs === null || known.timestampMs === null || timestampMs === known.timestampMs;
-  }
-
-  confirm({ name }) { this.#messages.delete(name); }
-
-  clear() { this.#messages.clear(); }
 }
 
 // ---- group_member.js

@@ -3,7 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../../tools/js/mortarmq.js";
+import { Deliveries } from "../../../tools/js/src/deliveries.js";
 import { StallDetector } from "../../../tools/js/src/stall_detector.js";
+import { UnconfirmedAcks } from "../../../tools/js/src/unconfirmed_acks.js";
 
 const [CONNECT, DECLARE, PUB, ERR, OK] = [1, 2, 3, 8, 9];
 const [AUTH_FAILED, SEQ_GAP, SEQ_EXPIRED, BACKPRESSURE, READ_ONLY_DEGRADED, STALE_LEADER_EPOCH] = [0x6, 0x10, 0x11, 0x4001, 0x6002, 0x6005];
@@ -137,4 +139,27 @@ test("an invisible transfer gets time by its size, and more after a timeout", ()
   const download = new StallDetector(true);
   const downloadSeconds = () => secondsToDeath(download, 100, () => ({ sentBytes: 100, receivedBytes: null }));
   assert.deepEqual([downloadSeconds(), downloadSeconds(), downloadSeconds()], [6, 50, 100]);
+});
+
+const messageFrame = (producerId, timestampMs) =>
+  ({ partition: 0, sequence: 1, attempt: 1, origin: [0, producerId, 0, 0], content: { key: Uint8Array.of(1), value: Uint8Array.of(2), timestampMs } });
+
+// Whether `again` is settled without the application, after the ACK of `first` was lost.
+function isSettledAgain(first, again, handle = () => {}) {
+  const acks = new UnconfirmedAcks();
+  const [earlier, later] = [0, 1].map(() => new Deliveries(null, { isRenewed: true, leaseMs: 30000 }, () => {}));
+  earlier.add(first, acks);
+  const delivery = earlier.take();
+  handle(delivery.frame.content.value);
+  acks.add(delivery);
+  return later.add(again, acks) !== null;
+}
+
+test("a lost ACK counts although the handler has overwritten the value", () => {
+  assert.equal(isSettledAgain(messageFrame(0, 1000), messageFrame(0, 1000), (value) => value.fill(0)), true);
+});
+
+test("a message is recognized without its producer only by its timestamp", () => {
+  const results = [1000, 1001, null].map((timestampMs) => isSettledAgain(messageFrame(7, 1000), messageFrame(0, timestampMs)));
+  assert.deepEqual(results, [true, false, false]);
 });

@@ -2,11 +2,13 @@
 import { isConnectionLoss } from "./errors.js";
 import { NackReason, ackFrame, nackFrame, progressFrame } from "./protocol.js";
 import { backoffMs, now } from "./time.js";
+import { identityOf } from "./unconfirmed_acks.js";
 
 /**
  * @typedef {object} Delivery
  * @property {string} name partition and sequence
  * @property {import("./protocol.js").MessageFrame} frame
+ * @property {import("./unconfirmed_acks.js").Identity} identity taken on arrival, because the application may overwrite the value
  * @property {number} leasedAt
  * @property {Promise<boolean> | null} settled
  */
@@ -56,7 +58,7 @@ export class Deliveries {
       original.leasedAt = now();
       return null;
     }
-    const delivery = { name, frame, leasedAt: now(), settled: null };
+    const delivery = { name, frame, identity: identityOf(frame), leasedAt: now(), settled: null };
     this.#unsettled.set(name, delivery);
     if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);

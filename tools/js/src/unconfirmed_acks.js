@@ -3,27 +3,33 @@ import { hashKey } from "./topic_router.js";
 
 const UNCONFIRMED_ACKS_MAX = 65536;
 
-// Dead letters have no producer, and can share a timestamp.
-/** @param {import("./protocol.js").MessageFrame} frame */
-const fingerprintOf = ({ origin, content }) => (origin[0] || origin[1] ? origin : [0, 0, hashKey(content.key), hashKey(content.value)]);
+/** @typedef {{ hasProducer: boolean, origin: number[], timestampMs: number | null }} Identity wire version 1 has no timestamps */
+
+// After a restore, another message can have the same sequence. Dead letters have no producer, and can share a timestamp.
+/** @type {(frame: import("./protocol.js").MessageFrame) => Identity} */
+export function identityOf({ origin, content }) {
+  const hasProducer = origin[0] !== 0 || origin[1] !== 0;
+  return { hasProducer, origin: hasProducer ? origin : [hashKey(content.key), hashKey(content.value)], timestampMs: content.timestampMs };
+}
 
 export class UnconfirmedAcks {
-  /** @type {Map<string, { fingerprint: number[], timestampMs: number | null }>} */
+  /** @type {Map<string, Identity>} */
   #messages = new Map(); // by partition and sequence
 
   /** @param {import("./deliveries.js").Delivery} delivery */
-  add({ name, frame }) {
-    this.#messages.set(name, { fingerprint: fingerprintOf(frame), timestampMs: frame.content.timestampMs });
+  add({ name, identity }) {
+    this.#messages.set(name, identity);
     if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
   }
 
-  // After a restore, another message can have the same sequence. Wire version 1 has no timestamps.
   /** @param {import("./deliveries.js").Delivery} delivery */
-  has({ name, frame }) {
+  has({ name, identity }) {
     const known = this.#messages.get(name);
-    if (!known || fingerprintOf(frame).some((word, index) => word !== known.fingerprint[index])) return false;
-    const { timestampMs } = frame.content;
-    return timestampMs === null || known.timestampMs === null || timestampMs === known.timestampMs;
+    if (!known) return false;
+    const hasTimestamps = identity.timestampMs !== null && known.timestampMs !== null;
+    if (hasTimestamps && identity.timestampMs !== known.timestampMs) return false;
+    // Compaction removes the producer of a Kafka batch.
+    return identity.hasProducer === known.hasProducer ? identity.origin.every((word, index) => word === known.origin[index]) : hasTimestamps;
   }
 
   /** @param {import("./deliveries.js").Delivery} delivery */

@@ -2547,13 +2547,16 @@ from collections import deque
 
 
 class Delivery:
-    __slots__ = ("is_in_hand", "latest_id", "message", "taker")
+    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "taker")
 
-    def __init__(self, message: Message) -> None:
-        self.message = message
+    def __init__(self, message: Message, group_id: int) -> None:
+        self.message, self.group_id = message, group_id
         self.latest_id = message.delivery_id  # changes if the broker sends the message again while it is held
         self.is_in_hand = False
         self.taker: Taker = None
+
+    def is_of(self, message: Message) -> bool:
+        return message.delivery_id == self.message.delivery_id and message._session in (None, self.message._session)
 
 
 class Holdings:
@@ -2564,11 +2567,11 @@ class Holdings:
         # What each taker received last and has not settled: its handler is running. This outlives the connection.
         self._running: dict[Taker, Delivery] = {}
 
-    def add(self, message: Message) -> None:
+    def add(self, message: Message, group_id: int) -> None:
         if delivery := self.held.get((message.partition, message.sequence)):
             delivery.latest_id = message.delivery_id  # a stall let its lease expire; it keeps its place
             return
-        delivery = self.held[message.partition, message.sequence] = Delivery(message)
+        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id)
         self.queue.append(delivery)
         self.queued_bytes += len(message.value)
 
@@ -2595,9 +2598,20 @@ class Holdings:
         delivery = self._find(message)
         if delivery:
             del self.held[message.partition, message.sequence]
-        for each in [delivery] if delivery else [each for each in self._running.values() if each.message == message]:
-            self._stop_running(each)
+            self._stop_running(delivery)
         return delivery
+
+    def remove_ended(self, message: Message) -> Delivery | None:
+        """The same for a delivery that ended while its handler was running."""
+        delivery = next((each for each in self._running.values() if each.is_of(message)), None)
+        if delivery:
+            self._stop_running(delivery)
+        return delivery
+
+    def remove_queued(self, delivery: Delivery) -> None:
+        del self.held[delivery.message.partition, delivery.message.sequence]
+        self.queue.remove(delivery)
+        self.queued_bytes -= len(delivery.message.value)
 
     def in_hand(self) -> list[Delivery]:
         return [delivery for delivery in self.held.values() if delivery.is_in_hand]
@@ -2616,9 +2630,7 @@ class Holdings:
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))
-        if not delivery or not delivery.is_in_hand or message._session not in (None, delivery.message._session):
-            return None
-        return delivery if delivery.message.delivery_id == message.delivery_id else None
+        return delivery if delivery and delivery.is_in_hand and delivery.is_of(message) else None
 
     def _stop_running(self, delivery: Delivery) -> None:
         if self._running.get(delivery.taker) is delivery:
@@ -2659,7 +2671,7 @@ def _identity_of(message: Message) -> _Identity:
 class LostAcks:
     def __init__(self) -> None:
         self._messages: OrderedDict[tuple[int, int], _Identity] = OrderedDict()  # by partition and sequence
-        self._group_id = 0
+        self.group_id = 0
 
     def add(self, message: Message) -> None:
         self._messages[message.partition, message.sequence] = _identity_of(message)
@@ -2672,8 +2684,8 @@ class LostAcks:
 
     def set_group(self, group_id: int) -> None:
         """A group that was moved or created again has a new id, and wants those messages once more."""
-        if group_id != self._group_id:
-            self._group_id = group_id
+        if group_id != self.group_id:
+            self.group_id = group_id
             self._messages.clear()
 
 
@@ -2853,6 +2865,19 @@ class Membership:
         """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids grow, except in a restore."""
         return message._session in (None, self._session) and message.delivery_id >= self._first_delivery_id
 
+    def ack_next_delivery(self, ended: Delivery) -> None:
+        """The message comes again, or is queued already. A group that was moved meanwhile wants it once more."""
+        lost_acks = self.settler.lost_acks
+        if ended.group_id != lost_acks.group_id:
+            return
+        lost_acks.add(ended.message)
+        copy = self.holdings.held.get((ended.message.partition, ended.message.sequence))
+        if copy and not copy.is_in_hand and lost_acks.take(copy.message):
+            self.holdings.remove_queued(copy)
+            settlement = Settlement(copy.message, "ack")
+            settlement.delivery_id = copy.latest_id
+            self.settler.start(settlement)
+
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
         if self.subscription and not self.is_leaving:
@@ -2873,7 +2898,7 @@ class Membership:
             if self.settler.lost_acks.take(message):
                 self.settler.start(Settlement(message, "ack"))
             else:
-                self.holdings.add(message)
+                self.holdings.add(message, self.settler.lost_acks.group_id)
             return
         notice = decode_notice(payload)
         self.settler.lost_acks.set_group(notice.group_id)
@@ -3088,6 +3113,9 @@ class Member:
             # The application may have passed a copy with another value.
             settlement.message, settlement.delivery_id = delivery.message, delivery.latest_id
         else:
+            ended = self._group.holdings.remove_ended(settlement.message)
+            if ended and settlement.is_remembered_if_lost:
+                self._group.ack_next_delivery(ended)
             settlement.is_remembered_if_lost = False
         may_count = delivery or (not only_if_held and self._group.has_delivered(settlement.message))
         if self._group.subscription and not self._group.is_leaving and may_count:

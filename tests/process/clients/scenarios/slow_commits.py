@@ -77,3 +77,24 @@ def a_message_whose_ack_was_lost_is_not_handled_again(world):
     world.fill("last")
     consumer.expect_value("last")
     assert consumer.received().count("hold") == 1
+
+
+@scenario(handler=("handler", True), loop=("loop", True), in_the_outage=("handler", False))
+def a_message_whose_handler_outlasts_the_connection_is_not_handled_again(world, variant):
+    style, reconnects_first = variant
+    world.start()
+    world.fill("hold")
+    proxy = world.proxy()
+    consumer = world.consumer(proxy.address, style=style)
+    consumer.expect_value("hold")
+    proxy.outage()
+    world.expect_members(0)
+    if reconnects_first:
+        proxy.heal()
+        world.expect_group(in_flight=1)
+    consumer.call("release")
+    proxy.heal()
+    world.expect_group(acknowledged=1)
+    world.fill("last")
+    consumer.expect_value("last")
+    assert consumer.received() == ["hold", "last"]

@@ -9,13 +9,16 @@ from ._takers import Taker, is_alive
 
 
 class Delivery:
-    __slots__ = ("is_in_hand", "latest_id", "message", "taker")
+    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "taker")
 
-    def __init__(self, message: Message) -> None:
-        self.message = message
+    def __init__(self, message: Message, group_id: int) -> None:
+        self.message, self.group_id = message, group_id
         self.latest_id = message.delivery_id  # changes if the broker sends the message again while it is held
         self.is_in_hand = False
         self.taker: Taker = None
+
+    def is_of(self, message: Message) -> bool:
+        return message.delivery_id == self.message.delivery_id and message._session in (None, self.message._session)
 
 
 class Holdings:
@@ -26,11 +29,11 @@ class Holdings:
         # What each taker received last and has not settled: its handler is running. This outlives the connection.
         self._running: dict[Taker, Delivery] = {}
 
-    def add(self, message: Message) -> None:
+    def add(self, message: Message, group_id: int) -> None:
         if delivery := self.held.get((message.partition, message.sequence)):
             delivery.latest_id = message.delivery_id  # a stall let its lease expire; it keeps its place
             return
-        delivery = self.held[message.partition, message.sequence] = Delivery(message)
+        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id)
         self.queue.append(delivery)
         self.queued_bytes += len(message.value)
 
@@ -57,9 +60,20 @@ class Holdings:
         delivery = self._find(message)
         if delivery:
             del self.held[message.partition, message.sequence]
-        for each in [delivery] if delivery else [each for each in self._running.values() if each.message == message]:
-            self._stop_running(each)
+            self._stop_running(delivery)
         return delivery
+
+    def remove_ended(self, message: Message) -> Delivery | None:
+        """The same for a delivery that ended while its handler was running."""
+        delivery = next((each for each in self._running.values() if each.is_of(message)), None)
+        if delivery:
+            self._stop_running(delivery)
+        return delivery
+
+    def remove_queued(self, delivery: Delivery) -> None:
+        del self.held[delivery.message.partition, delivery.message.sequence]
+        self.queue.remove(delivery)
+        self.queued_bytes -= len(delivery.message.value)
 
     def in_hand(self) -> list[Delivery]:
         return [delivery for delivery in self.held.values() if delivery.is_in_hand]
@@ -78,9 +92,7 @@ class Holdings:
 
     def _find(self, message: Message) -> Delivery | None:
         delivery = self.held.get((message.partition, message.sequence))
-        if not delivery or not delivery.is_in_hand or message._session not in (None, delivery.message._session):
-            return None
-        return delivery if delivery.message.delivery_id == message.delivery_id else None
+        return delivery if delivery and delivery.is_in_hand and delivery.is_of(message) else None
 
     def _stop_running(self, delivery: Delivery) -> None:
         if self._running.get(delivery.taker) is delivery:

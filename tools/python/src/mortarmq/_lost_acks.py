@@ -33,7 +33,7 @@ def _identity_of(message: Message) -> _Identity:
 class LostAcks:
     def __init__(self) -> None:
         self._messages: OrderedDict[tuple[int, int], _Identity] = OrderedDict()  # by partition and sequence
-        self._group_id = 0
+        self.group_id = 0
 
     def add(self, message: Message) -> None:
         self._messages[message.partition, message.sequence] = _identity_of(message)
@@ -46,6 +46,6 @@ class LostAcks:
 
     def set_group(self, group_id: int) -> None:
         """A group that was moved or created again has a new id, and wants those messages once more."""
-        if group_id != self._group_id:
-            self._group_id = group_id
+        if group_id != self.group_id:
+            self.group_id = group_id
             self._messages.clear()

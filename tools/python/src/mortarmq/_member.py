@@ -89,6 +89,9 @@ class Member:
             # The application may have passed a copy with another value.
             settlement.message, settlement.delivery_id = delivery.message, delivery.latest_id
         else:
+            ended = self._group.holdings.remove_ended(settlement.message)
+            if ended and settlement.is_remembered_if_lost:
+                self._group.ack_next_delivery(ended)
             settlement.is_remembered_if_lost = False
         may_count = delivery or (not only_if_held and self._group.has_delivered(settlement.message))
         if self._group.subscription and not self._group.is_leaving and may_count:

@@ -117,6 +117,19 @@ class Membership:
         """A subscription to a moved group on a new leader can have the ids of an earlier one. Delivery ids grow, except in a restore."""
         return message._session in (None, self._session) and message.delivery_id >= self._first_delivery_id
 
+    def ack_next_delivery(self, ended: Delivery) -> None:
+        """The message comes again, or is queued already. A group that was moved meanwhile wants it once more."""
+        lost_acks = self.settler.lost_acks
+        if ended.group_id != lost_acks.group_id:
+            return
+        lost_acks.add(ended.message)
+        copy = self.holdings.held.get((ended.message.partition, ended.message.sequence))
+        if copy and not copy.is_in_hand and lost_acks.take(copy.message):
+            self.holdings.remove_queued(copy)
+            settlement = Settlement(copy.message, "ack")
+            settlement.delivery_id = copy.latest_id
+            self.settler.start(settlement)
+
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
         if self.subscription and not self.is_leaving:
@@ -137,7 +150,7 @@ class Membership:
             if self.settler.lost_acks.take(message):
                 self.settler.start(Settlement(message, "ack"))
             else:
-                self.holdings.add(message)
+                self.holdings.add(message, self.settler.lost_acks.group_id)
             return
         notice = decode_notice(payload)
         self.settler.lost_acks.set_group(notice.group_id)

@@ -1,6 +1,6 @@
-// LogOpener recovers a partition's log and its producer windows from disk.
+// LogOpener recovers a partition's log and its producer windows from disk. A corrupt log opens, without windows.
 // Owns:     the options of the node's logs, and the memory that their tail caches share.
-// Errors:   IO_ERROR, NO_SPACE, UNSUPPORTED_FORMAT, and that of before_repair. A corrupt log opens, without windows.
+// Errors:   IO_ERROR, NO_SPACE, UNSUPPORTED_FORMAT, that of before_repair; CHECKSUM_MISMATCH or NOT_FOUND if a file goes bad meanwhile.
 // Suspends: open.
 #pragma once
 

@@ -15,6 +15,12 @@ namespace {
 
 constexpr std::size_t OPENING_FIBERS = 16;
 
+// If a file went bad after recovery had read it, the next recovery quarantines the log.
+bool may_open_later(const Error& error) {
+    return error.code == ErrorCode::IO_ERROR || error.code == ErrorCode::NO_SPACE ||
+           error.code == ErrorCode::CHECKSUM_MISMATCH || error.code == ErrorCode::NOT_FOUND;
+}
+
 bool is_unserved(const Partition& partition) {
     return partition.is_quarantined() || partition.is_closed();
 }
@@ -160,8 +166,9 @@ Result<PartitionTable::PartitionSet> PartitionTable::open_partitions(Fiber& fibe
         Result<OpenedLog> log = opener_.open(own, key, {});
         if (log.ok()) {
             partition = std::make_unique<Partition>(parts_, key, std::move(log).value());
-        } else if ((log.is(ErrorCode::IO_ERROR) || log.is(ErrorCode::NO_SPACE)) &&
-                   on_disk_error == OnDiskError::LEAVE_CLOSED) {
+        } else if (on_disk_error == OnDiskError::LEAVE_CLOSED && may_open_later(log.error())) {
+            MORTAR_SOMETIMES(log.is(ErrorCode::CHECKSUM_MISMATCH),
+                             "partition: a file becomes corrupt while its log is opened");
             partition =
                 std::make_unique<Partition>(parts_, key, opener_.placeholder(key, log.error()));
         } else {

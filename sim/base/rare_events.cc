@@ -46,6 +46,8 @@ const std::vector<RareEvent>& rare_events() {
          "its responses already show the new start"},
         {NONE, "checker: a segment is corrupted while recovery copies it",
          "the broker has no way to report that"},
+        {NONE, "partition: a file becomes corrupt while its log is opened",
+         "the node starts, and opens the log again"},
         {NONE, "log: a corrupt start file is removed",
          "the log was repaired from a peer that had not trimmed it"},
         {NONE, "checker: a deposed leader commits a ledger entry",

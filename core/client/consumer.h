@@ -254,7 +254,7 @@ class Consumer : private LinkHandler {
     void confirm(const Settlement& settlement, const Delivery& delivery);
     // The group has been moved since, and wants this message once more.
     bool is_of_earlier_group(const Message& message) const;
-    // nullptr if its session has ended, or its partition was given back.
+    // nullptr if its session has ended, its partition was given back, or its ids now belong to another message.
     Delivery* find_held(const Message& message);
     void remember_ack(const Message& message);
     static void answer_waiter(const Settlement& settlement, Result<void> result);

@@ -1,7 +1,7 @@
 // PartitionTable owns the partitions of a node. It finds them by (topic_id, partition), opens and removes whole topics and logs of
 // the delivery ledger, and passes their events on to replication and to the publisher.
 // Owns:     the partitions. Pointers stay valid until remove_topic; fetch them again after every suspension.
-// Errors:   open_topic: those of LogOpener; recover_topic: none that concerns only the log's files. Opening what is retired removes it first,
+// Errors:   open_topic: those of LogOpener; recover_topic: the same, except disk errors and bad files. Opening what is retired removes it first,
 //           and may have the error of before_removal.
 // Suspends: what takes Fiber&.
 // Source:   design 3 and 4.

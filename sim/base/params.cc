@@ -385,10 +385,15 @@ const Draw* earlier_draw(const std::map<std::string, std::uint64_t>& pins, const
         {"drill", one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
         {"acceptance", one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
                                1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}};
+    static const std::map<std::string, Draw> OF_VERSION_8 = {
+        {"drill", OF_VERSION_7.at("drill")},
+        {"acceptance", one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
+                               6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})}};
     const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
-    if (version == pins.end() || version->second > 7) return nullptr;
-    const auto found = OF_VERSION_7.find(name);
-    return found == OF_VERSION_7.end() ? nullptr : &found->second;
+    if (version == pins.end() || version->second > 8) return nullptr;
+    const auto& draws = version->second == 8 ? OF_VERSION_8 : OF_VERSION_7;
+    const auto found = draws.find(name);
+    return found == draws.end() ? nullptr : &found->second;
 }
 
 }  // namespace

@@ -85,6 +85,14 @@ TEST(Params, of_scenario_version_7_draw_no_later_drill_or_test) {
     }
 }
 
+TEST(Params, of_scenario_version_8_draw_no_later_drill_or_test) {
+    for (std::uint64_t seed = 1; seed <= 200; ++seed) {
+        const Params params(seed, {{"scenario_version", 8}});
+        EXPECT_LE(params["drill"], 14u);
+        EXPECT_LE(params["acceptance"], 27u);
+    }
+}
+
 TEST(Params, of_older_scenario_versions_differ_only_in_nodes_format_and_kafka) {
     for (std::uint64_t version = 1; version < 7; ++version) {
         Values expected = Params(8, {{"scenario_version", 7}}).all();

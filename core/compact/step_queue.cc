@@ -21,6 +21,9 @@ constexpr int PROBING_CHUNK_COUNT = 2;
 constexpr Duration CHUNK_COMMIT_WAIT = seconds(10);
 // Followers refuse records within the metadata's reserve, and a step may end with a record of the largest size.
 constexpr std::uint64_t COMPACTION_FREE_BYTES_MIN = METADATA_SPACE_RESERVE_BYTES + RECORD_BYTES_MAX;
+// A follower reports only that it is full. Producers may have passed its watermark before that report came.
+constexpr std::uint64_t FULL_FOLLOWER_FREE_BYTES = FREE_SPACE_BYTES_MIN / 2;
+static_assert(FULL_FOLLOWER_FREE_BYTES > COMPACTION_FREE_BYTES_MIN);
 // The journal may hold a second copy, and a trim may have to copy the rest of a segment.
 constexpr std::uint64_t SPACE_PER_STEP_BYTE = 8;
 constexpr int SPACE_WAIT_INTERVALS = 15;
@@ -79,7 +82,9 @@ bool StepQueue::is_full() const {
 // The trims of earlier steps take a while. After one wait in vain, the other partitions fail at once.
 Result<void> StepQueue::reserve_space(Fiber& fiber) {
     for (int waited = 0; !room_bytes_; ++waited) {
-        const std::uint64_t free_bytes = MORTAR_TRY(parts_.env.disk.space(fiber)).free_bytes;
+        std::uint64_t free_bytes = MORTAR_TRY(parts_.env.disk.space(fiber)).free_bytes;
+        if (parts_.publisher.admission().are_followers_full())
+            free_bytes = std::min(free_bytes, FULL_FOLLOWER_FREE_BYTES);
         if (free_bytes > COMPACTION_FREE_BYTES_MIN) {
             room_bytes_ = std::min(parts_.options.step_bytes,
                                    (free_bytes - COMPACTION_FREE_BYTES_MIN) / SPACE_PER_STEP_BYTE);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "core/base/hash.h"
 #include "core/batch/extensions.h"
@@ -199,13 +200,24 @@ void Admission::mark_clock_step(const Partition& partition, Record& record,
 Result<void> Admission::check_room(const Partition& partition, std::size_t record_bytes) const {
     MORTAR_TRY(check_appendable(partition));
     // Kafka groups must go on consuming, and compaction keeps their topic small.
-    if (disk_full_ && partition.key().topic_id != metadata_.catalog().kafka_offsets_topic())
+    if (is_disk_full() && partition.key().topic_id != metadata_.catalog().kafka_offsets_topic()) {
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
-                          "the disk is full: retry when space is free");
+                          disk_full_ ? "the disk is full: retry when space is free"
+                                     : "no follower has disk space: retry when space is free");
+    }
     if (!has_memory_for(record_bytes)) {
         return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: back off, retry");
     }
     return {};
+}
+
+void Admission::set_followers_full(bool are_full) {
+    if (std::exchange(followers_full_, are_full) == are_full) return;
+    if (are_full) {
+        env_.log.error("follower_disks_full");
+    } else {
+        env_.log.info("follower_has_space");
+    }
 }
 
 void Admission::sample_space(Fiber& fiber) {

@@ -55,7 +55,10 @@ class Admission {
 
     // Until cancelled.
     void sample_space(Fiber& fiber);
-    bool is_disk_full() const { return disk_full_; }
+    // Producers must also leave the followers room for compaction, whose output a majority has to store.
+    void set_followers_full(bool are_full);
+    bool are_followers_full() const { return followers_full_; }
+    bool is_disk_full() const { return disk_full_ || followers_full_; }
 
   private:
     Result<Partition*> find(const PublishRequest& pub, PartitionIndex index);
@@ -73,6 +76,7 @@ class Admission {
     PartitionTable& partitions_;
     bool has_peers_;
     bool disk_full_ = false;
+    bool followers_full_ = false;
     mutable TopicRules rules_;
 };
 

@@ -76,6 +76,7 @@ class Publisher : public PartitionObserver {
     bool has_pending() const { return waiters_.count() > 0; }
     BacklogPace& backlog_pace() { return backlog_pace_; }
     const Admission& admission() const { return admission_; }
+    void set_followers_full(bool are_full) { admission_.set_followers_full(are_full); }
     // From append to commit, of the oldest message of each commit.
     const StageHistogram& commit_times() const { return commit_times_; }
 

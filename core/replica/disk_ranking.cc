@@ -30,6 +30,16 @@ std::string_view DiskRanking::trouble_of(NodeId node) const {
     return found == nodes_.end() ? "" : found->second.trouble;
 }
 
+bool DiskRanking::lacks_follower_space(std::span<const NodeId> connected,
+                                       std::size_t follower_count) const {
+    const auto full_count =
+        static_cast<std::size_t>(std::ranges::count_if(connected, [this](NodeId node) {
+            const auto found = nodes_.find(node);
+            return found != nodes_.end() && found->second.report.is_full;
+        }));
+    return full_count > 0 && connected.size() - full_count < (follower_count + 1) / 2;
+}
+
 bool DiskRanking::has_been_well_for(NodeId node, Duration duration, MonoTime now) const {
     const auto found = nodes_.find(node);
     if (found == nodes_.end()) return true;

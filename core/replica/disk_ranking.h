@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <span>
 #include <string_view>
 
 #include "core/env/clock.h"
@@ -19,6 +20,8 @@ class DiskRanking {
     void on_report(NodeId node, const peer::DiskReport& report, MonoTime now);
     // Empty if the disk is well.
     std::string_view trouble_of(NodeId node) const;
+    // Whether full disks leave the leader without a majority. connected: the followers that it can reach.
+    bool lacks_follower_space(std::span<const NodeId> connected, std::size_t follower_count) const;
     bool has_been_well_for(NodeId node, Duration duration, MonoTime now) const;
     bool has_been_unwell_for(NodeId node, Duration duration, MonoTime now) const;
 

@@ -61,6 +61,7 @@ Result<void> LeaderRole::take_office(Fiber& fiber) {
     env_.scheduler.yield_if_due(fiber);
     if (!options_.is_single()) MORTAR_TRY(wait_for_metadata_commit(fiber));
     if (!is_leading() || signal_.is_stopping()) return {};
+    report_follower_space();
     MORTAR_TRY(office_.take_office(fiber, leader_epoch()));
     MORTAR_SOMETIMES(!is_leading(), "node: the office was lost while it was taken");
     if (!is_leading()) return {};
@@ -246,11 +247,21 @@ void LeaderRole::close(Fiber& fiber) {
 void LeaderRole::on_tick() {
     replication_.on_tick();
     if (options_.disk) on_disk_report(options_.self, options_.disk());
+    report_follower_space();
     if (is_serving() && preferred_successor().has_value()) {
         request_ = std::max(request_, Request::HAND_OVER);
         signal_.notify();
     }
     watch_links();
+}
+
+void LeaderRole::report_follower_space() {
+    std::vector<NodeId> connected = replication_.term().followers;
+    const std::size_t follower_count = connected.size();
+    std::erase_if(connected, [this](NodeId node) {
+        return peers_->channel(node, peer::Lane::CONTROL) == nullptr;
+    });
+    office_.on_follower_space(disks_.lacks_follower_space(connected, follower_count));
 }
 
 void LeaderRole::watch_links() {

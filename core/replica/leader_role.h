@@ -114,6 +114,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
 
     void enter(Phase next);
     void on_tick() override;
+    void report_follower_space();
     void watch_links();
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);

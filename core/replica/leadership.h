@@ -23,6 +23,8 @@ class Office {
     virtual void close_office(Fiber& fiber) = 0;
     // Requests wait whose outcome a hand-over would leave open.
     virtual bool has_pending() const = 0;
+    // Whether too few followers have disk space for producers' messages to commit. Repeated with each heartbeat.
+    virtual void on_follower_space(bool /*is_lacking*/) {}
 };
 
 // Valid in every role. Each result holds only until the next suspension.

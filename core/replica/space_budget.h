@@ -17,6 +17,8 @@ namespace mortar {
 struct SpaceSample {
     std::uint64_t spare_bytes = 0;  // beyond the reserve for metadata
     std::uint64_t free_bytes = 0;
+    // What the journal can take although no space is free, because it is allocated in advance.
+    std::uint64_t preallocated_bytes = 0;
 };
 
 class SpaceBudget {

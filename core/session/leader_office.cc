@@ -93,6 +93,7 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     term.is_writable = [this] { return replica_->is_writable(); };
     term.pace = pace_.get();
     publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
+    publisher_->set_followers_full(are_followers_full_);
     compactor_ = std::make_unique<Compactor>(
         CompactionParts{env_, metadata_, partitions_, *publisher_, *pace_, messages_->stored(),
                         TopicView(env_.clock, metadata_, partitions_, term.has_peers),
@@ -236,6 +237,11 @@ void LeaderOffice::on_applied(const Mutation& mutation) {
 
 bool LeaderOffice::has_pending() const {
     return serving_ != nullptr && (publisher_->has_pending() || delivery_->has_pending());
+}
+
+void LeaderOffice::on_follower_space(bool is_lacking) {
+    are_followers_full_ = is_lacking;
+    if (publisher_ != nullptr) publisher_->set_followers_full(is_lacking);
 }
 
 std::shared_ptr<Serving> LeaderOffice::serving() const {

@@ -48,6 +48,7 @@ class LeaderOffice final : public Office, public Gate {
     void leave_office() override;
     void close_office(Fiber& fiber) override;
     bool has_pending() const override;
+    void on_follower_space(bool is_lacking) override;
 
     std::shared_ptr<Serving> serving() const override;
     void await_leader(Fiber& fiber, MonoTime deadline) const override;
@@ -75,6 +76,7 @@ class LeaderOffice final : public Office, public Gate {
     GroupDirectory groups_{metadata_};
     ReplicaNode* replica_ = nullptr;
     TermListener* term_listener_ = nullptr;
+    bool are_followers_full_ = false;
     std::unique_ptr<ProducePace> pace_;
     std::unique_ptr<MessageReader> messages_;
     std::unique_ptr<DeliveryService> delivery_;

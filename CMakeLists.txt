@@ -106,7 +106,7 @@ target_link_libraries(mortar_model PUBLIC fmt::fmt)
 
 file(GLOB MODEL_SOURCES RELATIVE ${CMAKE_SOURCE_DIR}/sim sim/model/*.cc)
 # A run spends little time in these directories.
-set(SCRIPT_PATTERNS acceptance cli drill handler kafka regression report search serve)
+set(SCRIPT_PATTERNS acceptance availability cli drill handler kafka regression report search serve)
 list(TRANSFORM SCRIPT_PATTERNS REPLACE ".+" "sim/\\0/*.cc")
 file(GLOB SCRIPT_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR}/sim ${SCRIPT_PATTERNS})
 mortar_library(mortar_sim sim EXCEPT ${MODEL_SOURCES} ${SCRIPT_SOURCES})

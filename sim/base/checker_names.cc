@@ -90,6 +90,8 @@ const std::vector<CheckerInfo>& checker_list() {
         {74, "kafka-generations", "a generation has one assignment, and a stale one cannot commit"},
         {75, "kafka-bytes", "a batch is stored and fetched with the bytes that its producer sent"},
         {76, "saturation", "under any load, disk use and background writes keep their bounds"},
+        {77, "availability",
+         "while a majority works and holds a partition, its clients pause for at most 5 s"},
         {81, "kafka-holds", "a message stays until every Kafka group has committed it"},
         {85, "kafka-model", "each Kafka response is the predicted one, and comes when it is due"},
         {90, "atomic-transactions",

@@ -181,6 +181,9 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_batches", "",
          "1 = with kafka, batches are compressed, and read and deleted in part", 0, 1,
          one_of({0, 1, 1, 1})},
+        {LOAD, "kafka_discovery", "",
+         "Kafka clients ask for the leader: 0 = any broker, 1 = the one that they are connected to",
+         0, 1, always(1)},
         {LOAD, "transactions", "",
          "with kafka and format 4, which a pin implies: an exactly-once application that fences by "
          "1 transactional ids, 2 groups",
@@ -316,6 +319,8 @@ std::vector<Row> broker_rows() {
         {OPERATOR, "drill", "", "a lasting fault or a procedure after the random faults", 0,
          DRILL_NAMES.size(),
          one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
+        {OPERATOR, "availability", "", "clients of a new cluster must go on during a lasting fault",
+         0, AVAILABILITY_NAMES.size(), one_of({1, 2})},
         {OPERATOR, "acceptance", "", "a test on a new cluster", 0, ACCEPTANCE_NAMES.size(),
          one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
                  6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})},
@@ -345,6 +350,7 @@ const std::vector<Row>& rows() {
 
 std::span<const char* const> script_names(std::string_view parameter) {
     if (parameter == "drill") return DRILL_NAMES;
+    if (parameter == "availability") return AVAILABILITY_NAMES;
     if (parameter == "acceptance") return ACCEPTANCE_NAMES;
     if (parameter == "saturation") return SATURATION_NAMES;
     if (parameter == "kafka_model") return KAFKA_MODEL_NAMES;
@@ -376,6 +382,8 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 7) pins.try_emplace("transactions", 0);
     if (version->second <= 7) pins.try_emplace("kafka_batches", 0);
     if (version->second <= 7) pins.try_emplace("gathered_writes", 0);
+    if (version->second <= 8) pins.try_emplace("kafka_discovery", 0);
+    if (version->second <= 8) pins.try_emplace("availability", 0);
 }
 
 // Null unless the pins select a version in which the parameter had fewer values.

@@ -445,6 +445,7 @@ const std::vector<RareEvent>& rare_events() {
          "the first one was repaired, and all reported healthy"},
         {THREE, "retention: a failed removal is repeated", "no segment may stay behind"},
         {THREE, "run: an acceptance test follows", "one feature is checked on a new cluster"},
+        {THREE, "run: an availability trial follows", "clients must go on while a fault lasts"},
         {RareEvent::Of::WIDE, "drill: it waits for a planned handover",
          "the roles must not change"},
         {NONE, "drill: it waits for the leader's disk", "a handover may still follow"},

@@ -6,6 +6,7 @@
 
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/saturation.h"
+#include "sim/availability/trials.h"
 #include "sim/drill/drills.h"
 #include "sim/kafka/model_test.h"
 #include "sim/regression/regression.h"
@@ -73,11 +74,13 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                    : 0;
     };
     const auto drill = static_cast<Drill>(wanted("drill"));
+    const std::uint64_t availability = wanted("availability");
     const std::uint64_t test = wanted("acceptance");
     const std::uint64_t saturation = wanted("saturation");
     const std::uint64_t kafka_model = wanted("kafka_model");
     const std::uint64_t script = state.params["regression"];
-    if (drill == Drill::NONE && test == 0 && script == 0 && saturation == 0 && kafka_model == 0)
+    if (drill == Drill::NONE && availability == 0 && test == 0 && script == 0 && saturation == 0 &&
+        kafka_model == 0)
         return false;
 
     Outages outages(state, faults, on_down);
@@ -99,17 +102,20 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     if (!done.ok() && !state.violations.any())
         state.violations.report(checker_of(drill), "a drill goes as promised", done.error().detail);
     const auto run_scripted = [&](const char* kind, std::uint64_t number, const auto& run,
-                                  int checker = ACCEPTANCE_CHECKER) {
+                                  int checker = ACCEPTANCE_CHECKER,
+                                  const char* promise = "a feature works as documented") {
         if (number == 0 || state.violations.any()) return;
         const Result<std::uint64_t> checks =
             run(number, {cluster, state.params, state.stacks, nullptr});
         state.report.checks[checker] += checks.ok() ? *checks : 1;
         if (!checks.ok())
             state.violations.report(
-                checker, "a feature works as documented",
+                checker, promise,
                 fmt::format("{}={}: {}", kind, Params::script_name(kind, number),
                             checks.error().to_string()));
     };
+    run_scripted("availability", availability, run_availability_trial, AVAILABILITY_CHECKER,
+                 "clients go on while a fault lasts");
     run_scripted("acceptance", test, run_acceptance_test);
     run_scripted("regression", script, run_regression_script);
     run_scripted("saturation", saturation, run_saturation, SATURATION_CHECKER);

@@ -110,6 +110,7 @@ RunOptions cluster_scenario(const CrashpointOptions& asked) {
     options.pins["partitions"] = 2;
     // It would run on a second cluster, which no crash reaches.
     options.pins["acceptance"] = 0;
+    options.pins["availability"] = 0;
     options.pins["saturation"] = 0;
     options.pins["kafka_model"] = 0;
     options.pins["drill"] = static_cast<std::uint64_t>(Drill::LOST_NODE);

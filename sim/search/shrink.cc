@@ -44,6 +44,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
         {"groups", {0, 1}},
         {"members", {1, 2}},
         {"acceptance", {0}},
+        {"availability", {0}},
         {"saturation", {0}},
         {"kafka_model", {0}},
         {"drill", {0}},

@@ -6,6 +6,7 @@
 #include <cctype>
 #include <string_view>
 
+#include "sim/availability/trials.h"
 #include "sim/base/checker_names.h"
 #include "sim/base/load.h"
 #include "sim/base/params.h"
@@ -40,6 +41,13 @@ bool draws_nodes(const RunOptions& run) {
 bool has_only_released_clients(const RunOptions& run) {
     const auto pin = run.pins.find("released_client");
     return pin != run.pins.end() && pin->second != 0;
+}
+
+// Without faults, only a pin selects a trial. A pin or an earlier scenario version may also turn them off.
+bool has_availability_trials(const RunOptions& run) {
+    if (const auto pin = run.pins.find("availability"); pin != run.pins.end())
+        return pin->second != 0;
+    return run.nemesis != "none" && Params(run.seed, run.pins)[SCENARIO_VERSION_PARAMETER] >= 9;
 }
 
 }  // namespace
@@ -147,6 +155,7 @@ std::vector<std::string> Tally::too_gentle() const {
     std::vector<int> expected(std::begin(CHECKERS), std::end(CHECKERS));
     if (has_clusters())
         expected.insert(expected.end(), std::begin(CLUSTER_CHECKERS), std::end(CLUSTER_CHECKERS));
+    if (has_clusters() && has_availability_trials(run_)) expected.push_back(AVAILABILITY_CHECKER);
     for (const int checker : expected) {
         const bool is_off = (checker == 16 && !checks_determinism_) ||
                             (checker == 26 && has_only_released_clients(run_));

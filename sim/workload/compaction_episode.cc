@@ -22,6 +22,7 @@ class CompactionEpisode final : public Episode {
                   .partition_count = static_cast<std::uint16_t>(rng_.between(1, 2)),
                   .key_count = 4 + rng_.below(28),
                   .has_kafka = has_kafka(state.params),
+                  .asks_metadata = state.params["kafka_discovery"] != 0,
                   .patience = patience()}) {}
 
   private:

@@ -64,11 +64,7 @@ class KafkaConsumer final : public KafkaEpisode {
 
     Result<void> find_coordinator(Fiber& fiber) {
         if (coordinator_.is_open()) return {};
-        MORTAR_TRY(coordinator_.open(fiber, any_broker()));
-        const auto found =
-            MORTAR_TRY(coordinator_.call(fiber, kafka_wire::FindCoordinator{{GROUP}})).groups.at(0);
-        MORTAR_TRY(check("FindCoordinator", found.error));
-        return coordinator_.open(fiber, found.coordinator.address());
+        return route_.connect_to_coordinator(fiber, coordinator_, GROUP);
     }
 
     Result<void> join(Fiber& fiber) {

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "sim/base/kafka_topic_messages.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
@@ -22,7 +20,10 @@ std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state) {
 
 KafkaEpisode::KafkaEpisode(RunState& state, const std::string& name,
                            std::shared_ptr<KafkaProgress> progress)
-    : Episode(state, name), progress_(std::move(progress)) {
+    : Episode(state, name),
+      progress_(std::move(progress)),
+      route_(rng_, state.brokers.size(),
+             static_cast<KafkaRoute::Discovery>(state.params["kafka_discovery"])) {
     for (const std::string& topic : {std::string(KAFKA_TOPIC), topic_name(0)}) {
         for (std::uint64_t i = 0; i < state.params["partitions"]; ++i)
             partitions_.emplace_back(topic, static_cast<std::int32_t>(i));
@@ -42,6 +43,7 @@ Result<void> KafkaEpisode::repeat(Fiber& fiber, const char* goal,
             return is_done.error();
         last_error = fmt::format("{}, {} ms before", is_done.error().to_string(),
                                  (deadline - node_.clock().now()).to_ms());
+        route_.on_error(is_done.error());
         disconnect();
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(20, 300))));
     }
@@ -51,11 +53,10 @@ Result<void> KafkaEpisode::repeat(Fiber& fiber, const char* goal,
 
 Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
     if (leader_.is_open()) return {};
-    MORTAR_TRY(leader_.open(fiber, any_broker()));
+    MORTAR_TRY(route_.connect_to_any(fiber, leader_));
     if (!progress_->has_topic) MORTAR_TRY(create_kafka_topic(fiber));
-    kafka_wire::Metadata request;
-    request.topics.emplace() = {{KAFKA_TOPIC}, {topic_name(0)}};
-    const auto metadata = MORTAR_TRY(leader_.call(fiber, request));
+    const auto metadata =
+        MORTAR_TRY(route_.ask_metadata(fiber, leader_, {{KAFKA_TOPIC}, {topic_name(0)}}));
     std::set<std::int32_t> leaders;
     for (const kafka_wire::Metadata::Topic& topic : metadata.topics) {
         MORTAR_TRY(check("Metadata", topic.error));
@@ -68,11 +69,7 @@ Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
         }
     }
     if (leaders.size() != 1) return make_error(ErrorCode::DAMAGED, "Metadata has several leaders");
-    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers) {
-        if (leaders.contains(broker.endpoint.node_id))
-            return leader_.open(fiber, broker.endpoint.address());
-    }
-    return make_error(ErrorCode::QUORUM_LOST, "Metadata lacks the leader's address");
+    return route_.connect_to_node(fiber, leader_, metadata, *leaders.begin());
 }
 
 Result<void> KafkaEpisode::create_kafka_topic(Fiber& fiber) {
@@ -82,33 +79,6 @@ Result<void> KafkaEpisode::create_kafka_topic(Fiber& fiber) {
     if (error != kafka_wire::TOPIC_ALREADY_EXISTS) MORTAR_TRY(check("CreateTopics", error));
     progress_->has_topic = true;
     return {};
-}
-
-std::string KafkaEpisode::any_broker() {
-    const std::size_t count = state_.brokers.size();
-    return kafka_address(rng_.below(count), count);
-}
-
-Result<void> KafkaEpisode::check(const char* api, std::int16_t error) {
-    constexpr std::int16_t RETRIABLE[] = {
-        3,    // UNKNOWN_TOPIC_OR_PARTITION
-        5,    // LEADER_NOT_AVAILABLE
-        6,    // NOT_LEADER_OR_FOLLOWER
-        7,    // REQUEST_TIMED_OUT
-        14,   // COORDINATOR_LOAD_IN_PROGRESS
-        15,   // COORDINATOR_NOT_AVAILABLE
-        16,   // NOT_COORDINATOR
-        19,   // NOT_ENOUGH_REPLICAS
-        20,   // NOT_ENOUGH_REPLICAS_AFTER_APPEND
-        41,   // NOT_CONTROLLER
-        56,   // KAFKA_STORAGE_ERROR
-        78,   // OFFSET_NOT_AVAILABLE
-        100,  // UNKNOWN_TOPIC_ID
-    };
-    if (error == kafka_wire::NO_ERROR) return {};
-    const bool is_retriable = std::ranges::count(RETRIABLE, error) != 0;
-    return make_error(is_retriable ? ErrorCode::QUORUM_LOST : ErrorCode::DAMAGED,
-                      fmt::format("{} gets Kafka error {}", api, error));
 }
 
 }  // namespace mortar::sim

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "sim/workload/episode.h"
-#include "sim/workload/kafka_connection.h"
+#include "sim/workload/kafka_route.h"
 
 namespace mortar::sim {
 
@@ -28,21 +28,21 @@ class KafkaEpisode : public Episode {
   public:
     KafkaEpisode(RunState& state, const std::string& name, std::shared_ptr<KafkaProgress> progress);
 
-    // OK for NO_ERROR. Else QUORUM_LOST if Kafka's clients would try again, or DAMAGED.
-    static Result<void> check(const char* api, std::int16_t error);
-
   protected:
+    static Result<void> check(const char* api, std::int16_t error) {
+        return check_kafka_error(api, error);
+    }
     // Repeats the step until it returns true. Fails if that takes too long after the faults.
     Result<void> repeat(Fiber& fiber, const char* goal, const std::function<Result<bool>()>& step);
     // Called after a step has failed.
     virtual void disconnect() { leader_.close(); }
 
-    // Opens leader_ unless it is open, with the metadata of a random broker.
+    // Opens leader_ unless it is open.
     Result<void> find_leader(Fiber& fiber);
-    std::string any_broker();
 
     std::shared_ptr<KafkaProgress> progress_;
     std::vector<KafkaPartition> partitions_;  // of both topics
+    KafkaRoute route_;
     KafkaConnection leader_{node_, rng_};
 
   private:

@@ -69,7 +69,7 @@ class KafkaProducer final : public KafkaEpisode {
         if (is_first_ && !has_set_retention_) MORTAR_TRY(set_retention(fiber));
         if (!sender_.needs_id()) return {};
         KafkaConnection any(node_, rng_);
-        MORTAR_TRY(any.open(fiber, any_broker()));
+        MORTAR_TRY(route_.connect_to_any(fiber, any));
         const auto given = MORTAR_TRY(any.call(fiber, kafka_wire::InitProducerId{}));
         MORTAR_TRY(check("InitProducerId", given.error));
         sender_.set_id(given.producer_id);

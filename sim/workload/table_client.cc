@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include "sim/image/kafka_batch.h"
-#include "sim/workload/kafka_episode.h"
 
 namespace mortar::sim {
 
@@ -13,6 +12,7 @@ TableClient::TableClient(SimNode& node, const client::ClientEnv& env, Rng& rng, 
       options_(std::move(options)),
       link_(env_, options_.link),
       producer_(env_, options_.link, {.delivery_timeout = options_.patience}),
+      route_(rng, options_.link.addresses.size()),
       kafka_(node, rng),
       kafka_sequences_(options_.partition_count),
       histories_(options_.partition_count) {}
@@ -193,6 +193,8 @@ Result<void> TableClient::ask_kafka(Fiber& fiber,
                                     const std::function<Result<std::int16_t>()>& attempt) {
     const std::size_t broker_count = options_.link.addresses.size();
     const auto ask = [&]() -> Result<void> {
+        if (!kafka_.is_open() && options_.asks_metadata)
+            MORTAR_TRY(route_.connect_to_leader(fiber, kafka_, TOPIC));
         if (!kafka_.is_open())
             MORTAR_TRY(
                 kafka_.open(fiber, kafka_address(kafka_broker_++ % broker_count, broker_count)));
@@ -201,7 +203,7 @@ Result<void> TableClient::ask_kafka(Fiber& fiber,
         // A deposed leader that still believes in its lease may lack the previous batch.
         if (error == kafka_wire::OUT_OF_ORDER_SEQUENCE_NUMBER)
             return make_error(ErrorCode::SEQ_GAP);
-        return KafkaEpisode::check("a table's client", error);
+        return check_kafka_error("a table's client", error);
     };
     const MonoTime deadline = context().deadline;
     while (true) {
@@ -209,6 +211,7 @@ Result<void> TableClient::ask_kafka(Fiber& fiber,
         if (asked.ok() || asked.is(ErrorCode::OUT_OF_RANGE) || asked.is(ErrorCode::DAMAGED) ||
             env_.clock.now() >= deadline)
             return asked;
+        route_.on_error(asked.error());
         kafka_.close();
         MORTAR_TRY(env_.scheduler.sleep_until(fiber, env_.clock.now() + milliseconds(100)));
     }

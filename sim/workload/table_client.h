@@ -6,7 +6,7 @@
 
 #include "core/client/producer.h"
 #include "core/client/queries.h"
-#include "sim/workload/kafka_connection.h"
+#include "sim/workload/kafka_route.h"
 #include "sim/workload/table_history.h"
 
 namespace mortar::sim {
@@ -23,7 +23,8 @@ class TableClient {
         std::uint64_t key_count = 8;
         std::uint64_t value_bytes_max = 400;
         bool has_kafka = false;
-        Duration patience;  // of each call
+        bool asks_metadata = true;  // otherwise it tries one Kafka broker after another
+        Duration patience;          // of each call
     };
     struct Scan {
         std::uint16_t partition = 0;
@@ -62,7 +63,7 @@ class TableClient {
     Result<void> produce(Fiber& fiber, const std::vector<TableWrite>& writes);
     Result<void> read_natively(Fiber& fiber, Scan& scan, bool is_short);
     Result<void> fetch(Fiber& fiber, Scan& scan, bool is_short);
-    // Tries one broker after another until `attempt` gives no Kafka error, or OFFSET_OUT_OF_RANGE.
+    // Repeats `attempt` until it gives no Kafka error, or OFFSET_OUT_OF_RANGE.
     Result<void> ask_kafka(Fiber& fiber, const std::function<Result<std::int16_t>()>& attempt);
 
     client::ClientEnv env_;
@@ -70,6 +71,7 @@ class TableClient {
     Options options_;
     client::Link link_;
     client::Producer producer_;
+    KafkaRoute route_;
     KafkaConnection kafka_;
     std::size_t kafka_broker_ = 0;
     std::int64_t kafka_producer_id_ = -1;

@@ -38,11 +38,7 @@ Result<std::int16_t> PipelineClient::ask(Fiber& fiber, const char* goal,
 
 Result<void> PipelineClient::connect_to_leader(Fiber& fiber, KafkaConnection& connection) {
     if (connection.is_open()) return {};
-    MORTAR_TRY(connection.open(fiber, any_broker()));
-    const kafka_wire::FindCoordinator request{{Pipeline::group_of(0)}};
-    const auto found = MORTAR_TRY(connection.call(fiber, request)).groups.at(0);
-    MORTAR_TRY(check("FindCoordinator", found.error));
-    return connection.open(fiber, found.coordinator.address());
+    return route_.connect_to_coordinator(fiber, connection, Pipeline::group_of(0));
 }
 
 Result<std::int64_t> PipelineClient::committed_offset(Fiber& fiber, std::int32_t task) {

@@ -90,6 +90,8 @@ TEST(Params, of_scenario_version_8_draw_no_later_drill_or_test) {
         const Params params(seed, {{"scenario_version", 8}});
         EXPECT_LE(params["drill"], 14u);
         EXPECT_LE(params["acceptance"], 27u);
+        EXPECT_EQ(params["availability"], 0u);
+        EXPECT_EQ(params["kafka_discovery"], 0u);
     }
 }
 

@@ -144,6 +144,11 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
     EXPECT_EQ(judge(), EXIT_VACUOUS) << "25 judged nothing";
     for (RunReport& report : reports_)
         report.checks[25] = 1;
+    EXPECT_EQ(judge(), EXIT_VACUOUS) << "77 judged nothing";
+    pins_["availability"] = 0;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+    pins_.erase("availability");
+    reports_[0].checks[77] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
     reports_[3].exit_code = EXIT_VACUOUS;
     EXPECT_EQ(judge(), EXIT_VACUOUS);

@@ -1,0 +1,102 @@
+#include "sim/availability/availability_checker.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace mortar::sim {
+
+Result<void> AvailabilityChecker::look() {
+    const bool has_fault =
+        !std::ranges::all_of(MAJORITIES, [this](Majority each) { return works(each); });
+    for (const Traffic& traffic : traffic_) {
+        const auto oldest = oldest_majority(traffic);
+        if (!oldest) continue;
+        if (has_fault) ++checks_during_faults_;
+        MORTAR_TRY(judge(traffic, true, oldest->first, oldest->second));
+        MORTAR_TRY(judge(traffic, false, oldest->first, oldest->second));
+    }
+    return {};
+}
+
+bool AvailabilityChecker::works(BrokerNode& broker) {
+    SimNode& node = broker.node();
+    return node.alive() && !node.paused() &&
+           node.disk().faults().stalled_until <= node.world().now();
+}
+
+std::int64_t AvailabilityChecker::link_bytes_per_second(Majority majority) const {
+    const SimNetwork& network = world_.network();
+    const SimNode& one = brokers_[majority.one]->node();
+    const SimNode& other = brokers_[majority.other]->node();
+    std::int64_t bytes_per_ms = network.speed().bytes_per_ms;
+    for (const PathFault& path : {network.path(one, other), network.path(other, one)}) {
+        if (path.is_blocked) return 0;
+        if (path.bytes_per_ms != 0) bytes_per_ms = std::min(bytes_per_ms, path.bytes_per_ms);
+    }
+    return bytes_per_ms * 1000;
+}
+
+bool AvailabilityChecker::works(Majority majority) const {
+    std::int64_t offered_bytes_per_second = 0;
+    for (const Traffic& traffic : traffic_)
+        offered_bytes_per_second += traffic.bytes_per_second();
+    return works(*brokers_[majority.one]) && works(*brokers_[majority.other]) &&
+           link_bytes_per_second(majority) > 2 * offered_bytes_per_second;
+}
+
+bool AvailabilityChecker::holds(std::size_t broker, const Traffic& traffic,
+                                std::int64_t slack_bytes) {
+    const auto may_lack_from = [&](std::size_t number) {
+        return std::cmp_less_equal(traffic.acknowledged_bytes_from(number), slack_bytes);
+    };
+    if (may_lack_from(0)) return true;
+    const PartitionKey log = traffic.log();
+    LogFollower& replica =
+        replicas_
+            .try_emplace({log, broker}, partition_folder(log.topic_id.value, log.partition.value))
+            .first->second;
+    const Image image = brokers_[broker]->durable_image();
+    (void)replica.advance(image);
+    return may_lack_from(replica.records().empty() ? 0 : replica.records().rbegin()->first);
+}
+
+std::optional<std::pair<MonoTime, AvailabilityChecker::Majority>>
+AvailabilityChecker::oldest_majority(const Traffic& traffic) {
+    std::optional<std::pair<MonoTime, Majority>> oldest;
+    for (const Majority majority : MAJORITIES) {
+        const std::int64_t slack_bytes = link_bytes_per_second(majority);
+        if (!works(majority) || !holds(majority.one, traffic, slack_bytes) ||
+            !holds(majority.other, traffic, slack_bytes)) {
+            able_since_.erase({traffic.log(), majority});
+            continue;
+        }
+        const MonoTime since =
+            able_since_.try_emplace({traffic.log(), majority}, world_.now()).first->second;
+        if (!oldest || since < oldest->first) oldest = {since, majority};
+    }
+    return oldest;
+}
+
+Result<void> AvailabilityChecker::judge(const Traffic& traffic, bool is_producer, MonoTime since,
+                                        Majority majority) {
+    const std::size_t awaited =
+        is_producer ? traffic.acknowledged_count() : traffic.settled_count();
+    if (awaited >= traffic.offered_count()) return {};
+    const MonoTime now = world_.now();
+    const Duration wait = now - std::max(since, traffic.offered_at(awaited));
+    longest_wait_ = std::max(longest_wait_, wait);
+    if (wait <= PAUSE_MAX || (silenced_at_ && now - *silenced_at_ <= PAUSE_AFTER_SILENCE_MAX))
+        return {};
+    const Traffic::Plan& plan = traffic.plan();
+    const ClientProtocol protocol = is_producer ? plan.producer : plan.consumer;
+    return make_error(
+        ErrorCode::TIMED_OUT,
+        fmt::format("the {} {} of topic {} has waited {} ms for message {}, although {} and {} "
+                    "work and hold its partition",
+                    protocol == ClientProtocol::KAFKA ? "Kafka" : "native",
+                    is_producer ? "producer" : "consumer", plan.topic, wait.to_ms(), awaited,
+                    brokers_[majority.one]->name(), brokers_[majority.other]->name()));
+}
+
+}  // namespace mortar::sim

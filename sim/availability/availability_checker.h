@@ -1,0 +1,66 @@
+// AvailabilityChecker: while a majority of the brokers works and holds a partition, no client of that partition waits for long.
+// It asks the simulated machines, disks and links, and never a broker, which majorities there are:
+//   - A broker works if its process runs and its disk responds.
+//   - A link works if it is not cut and carries twice what the clients offer.
+//   - A broker holds a partition if its disk lacks no more of the acknowledged messages than the link carries in a second.
+// A producer's wait for a message ends with its acknowledgement, and a consumer's with the confirmation of its ACK or commit. Both
+// begin when the message is offered, or later if no majority has lasted since then.
+// Errors: TIMED_OUT, whose detail names the client and the majority.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <optional>
+
+#include "sim/availability/traffic.h"
+#include "sim/base/broker_node.h"
+
+namespace mortar::sim {
+
+inline constexpr Duration PAUSE_MAX = seconds(5);
+// Clients notice a leader that is frozen or without power only by their timeouts.
+inline constexpr Duration PAUSE_AFTER_SILENCE_MAX = seconds(15);
+
+class AvailabilityChecker {
+  public:
+    using Brokers = std::vector<std::unique_ptr<BrokerNode>>;
+
+    AvailabilityChecker(SimWorld& world, const Brokers& brokers, const std::deque<Traffic>& traffic)
+        : world_(world), brokers_(brokers), traffic_(traffic) {}
+
+    // Call it often, and after each change to the faults.
+    Result<void> look();
+    void on_leader_silenced() { silenced_at_ = world_.now(); }
+
+    // How often a partition's clients were judged while a broker or a link did not work.
+    std::uint64_t checks_during_faults() const { return checks_during_faults_; }
+    Duration longest_wait() const { return longest_wait_; }
+
+  private:
+    struct Majority {
+        std::size_t one;
+        std::size_t other;
+        auto operator<=>(const Majority&) const = default;
+    };
+    static constexpr Majority MAJORITIES[] = {{0, 1}, {0, 2}, {1, 2}};
+
+    static bool works(BrokerNode& broker);
+    // In the slower direction; 0 if either is cut.
+    std::int64_t link_bytes_per_second(Majority majority) const;
+    bool works(Majority majority) const;
+    bool holds(std::size_t broker, const Traffic& traffic, std::int64_t slack_bytes);
+    // The majority that has worked and held the partition for the longest time, and since when.
+    std::optional<std::pair<MonoTime, Majority>> oldest_majority(const Traffic& traffic);
+    Result<void> judge(const Traffic& traffic, bool is_producer, MonoTime since, Majority majority);
+
+    SimWorld& world_;
+    const Brokers& brokers_;
+    const std::deque<Traffic>& traffic_;
+    std::map<std::pair<PartitionKey, Majority>, MonoTime> able_since_;
+    std::map<std::pair<PartitionKey, std::size_t>, LogFollower> replicas_;  // by broker
+    std::optional<MonoTime> silenced_at_;
+    std::uint64_t checks_during_faults_ = 0;
+    Duration longest_wait_;
+};
+
+}  // namespace mortar::sim

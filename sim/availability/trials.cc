@@ -1,0 +1,222 @@
+#include "sim/availability/trials.h"
+
+#include <fmt/format.h>
+
+#include <array>
+
+#include "core/replica/leader_role.h"
+#include "sim/availability/watched_cluster.h"
+#include "sim/base/format_plan.h"
+#include "sim/base/script_names.h"
+#include "sim/drill/site.h"
+
+namespace mortar::sim {
+namespace {
+
+// Links, loads and the replication window have about a hundredth of their real sizes.
+constexpr std::uint64_t TRIAL_WINDOW_BYTES = 128u << 10;
+constexpr std::size_t TRIAL_LARGE_VALUE_BYTES = 16u << 10;
+constexpr PathFault TRIAL_CUT{.is_blocked = true, .latency = {}};
+
+class AvailabilityTrial {
+  public:
+    explicit AvailabilityTrial(DrillCluster& cluster)
+        : cluster_(cluster), rng_(cluster.rng()), watched_(cluster) {}
+
+    Result<std::uint64_t> run(std::uint64_t number) {
+        constexpr std::array FAULTS = {&AvailabilityTrial::lose_node,
+                                       &AvailabilityTrial::silence_node,
+                                       &AvailabilityTrial::cut_peers,
+                                       &AvailabilityTrial::slow_down_link,
+                                       &AvailabilityTrial::hang_disk,
+                                       &AvailabilityTrial::kill_leader_during_catch_up,
+                                       &AvailabilityTrial::strike_during_catch_up};
+        static_assert(FAULTS.size() == AVAILABILITY_NAMES.size());
+        using enum ClientProtocol;
+        MORTAR_TRY(watched_.add_traffic({"native", NATIVE, NATIVE}));
+        MORTAR_TRY(watched_.add_traffic({"kafka", KAFKA, KAFKA}));
+        MORTAR_TRY(watch_between(0, 1'000));
+        MORTAR_TRY((this->*FAULTS.at(number - 1))());
+        // A broker that is preferred but still useless must not get the leadership back.
+        const Duration extra = rng_.one_in(8) ? PREFERRED_LEADER_WAIT + PAUSE_MAX : seconds(1);
+        MORTAR_TRY(watched_.watch(PAUSE_MAX + extra));
+        MORTAR_TRY(watched_.finish());
+        const AvailabilityChecker& checker = watched_.checker();
+        cluster_.tell(fmt::format("the longest wait was {} ms", checker.longest_wait().to_ms()));
+        MORTAR_TRY(cluster_.expect(checker.checks_during_faults() > 0,
+                                   "the checker judges while the fault lasts"));
+        return checker.checks_during_faults();
+    }
+
+  private:
+    using Direction = WatchedCluster::Direction;
+
+    Result<void> lose_node() {
+        watched_.kill(*MORTAR_TRY(draw_victim()));
+        return {};
+    }
+
+    Result<void> silence_node() {
+        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        if (rng_.one_in(2)) {
+            watched_.freeze(victim);
+        } else {
+            watched_.cut_power(victim);
+        }
+        return {};
+    }
+
+    // The clients still reach every broker.
+    Result<void> cut_peers() {
+        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        const Direction direction =
+            rng_.one_in(2) ? Direction::BOTH : static_cast<Direction>(rng_.below(2));
+        if (rng_.one_in(5)) {
+            watched_.break_link(victim, cluster_.draw_other(victim), direction, TRIAL_CUT);
+        } else {
+            watched_.break_peer_links(victim, direction, TRIAL_CUT);
+        }
+        return {};
+    }
+
+    // The link carries a quarter to an eighth of the load.
+    Result<void> slow_down_link() {
+        const Traffic& bulk = *MORTAR_TRY(watched_.add_traffic(
+            {"bulk", draw_protocol(), draw_protocol(), milliseconds(40), TRIAL_LARGE_VALUE_BYTES}));
+        MORTAR_TRY(watch_between(0, 1'000));
+        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        const PathFault slow{.latency = {},
+                             .bytes_per_ms = bulk.bytes_per_second() / 1000 / rng_.between(4, 8)};
+        if (rng_.one_in(2)) {
+            watched_.break_peer_links(victim, Direction::BOTH, slow);
+        } else {
+            watched_.break_peer_links(victim, Direction::OUTGOING, slow);
+            watched_.break_links_to_clients(victim, slow);
+        }
+        // Waits grow more slowly than after a total failure.
+        return watched_.watch(seconds(2));
+    }
+
+    Result<void> hang_disk() {
+        watched_.hang_disk(*MORTAR_TRY(draw_victim()));
+        return {};
+    }
+
+    Result<void> kill_leader_during_catch_up() {
+        MORTAR_TRY(begin_catch_up());
+        watched_.kill(*MORTAR_TRY(leader()));
+        return {};
+    }
+
+    Result<void> strike_during_catch_up() {
+        BrokerNode& behind = *MORTAR_TRY(begin_catch_up());
+        BrokerNode& first = *MORTAR_TRY(leader());
+        BrokerNode& level =
+            &first == &behind ? cluster_.draw_other(behind) : cluster_.third(first, behind);
+        switch (rng_.below(5)) {
+            case 0:
+                watched_.kill(level);
+                return {};
+            case 1:
+                watched_.freeze(first);
+                return {};
+            case 2:
+                watched_.break_peer_links(first, Direction::BOTH, TRIAL_CUT);
+                return {};
+            case 3:
+                // The catch-up begins again while it is needed for the majority.
+                watched_.kill(first);
+                MORTAR_TRY(watch_between(0, 4'000));
+                return restart(behind);
+            default:
+                // So does the term.
+                watched_.kill(level);
+                MORTAR_TRY(watch_between(0, 4'000));
+                return restart(first);
+        }
+    }
+
+    // A follower misses a backlog in one topic, and returns behind a link that needs 12 s for it. Returns that follower.
+    Result<BrokerNode*> begin_catch_up() {
+        constexpr std::int64_t CATCH_UP_MS = 12'000;
+        Traffic& bulk =
+            *MORTAR_TRY(watched_.add_traffic({"bulk", draw_protocol(), draw_protocol()}));
+        BrokerNode& behind = cluster_.draw_other(*MORTAR_TRY(leader()));
+        watched_.kill(behind);
+        const PathFault slow{.latency = {}, .bytes_per_ms = rng_.between(150, 250)};
+        bulk.add_burst(
+            static_cast<std::size_t>(slow.bytes_per_ms * CATCH_UP_MS) / TRIAL_LARGE_VALUE_BYTES,
+            TRIAL_LARGE_VALUE_BYTES);
+        MORTAR_TRY(watched_.watch_until_caught_up());
+        watched_.break_peer_links(behind, Direction::BOTH, slow);
+        cluster_.start(behind);
+        MORTAR_TRY(watch_between(0, 3'000));
+        return &behind;
+    }
+
+    Result<void> restart(BrokerNode& broker) {
+        watched_.kill(broker);
+        MORTAR_TRY(watch_between(50, 1'000));
+        cluster_.start(broker);
+        return {};
+    }
+
+    Result<BrokerNode*> leader() { return cluster_.await_leader(PAUSE_MAX); }
+
+    Result<BrokerNode*> draw_victim() {
+        BrokerNode* found = MORTAR_TRY(leader());
+        return rng_.one_in(4) ? &cluster_.draw_other(*found) : found;
+    }
+
+    ClientProtocol draw_protocol() {
+        return rng_.one_in(2) ? ClientProtocol::NATIVE : ClientProtocol::KAFKA;
+    }
+
+    Result<void> watch_between(std::int64_t low_ms, std::int64_t high_ms) {
+        return watched_.watch(milliseconds(rng_.between(low_ms, high_ms)));
+    }
+
+    DrillCluster& cluster_;
+    Rng& rng_;
+    WatchedCluster watched_;
+};
+
+// The disks and the network are as varied as the run's. No message expires or fails.
+Params trial_params(const Params& of_run) {
+    std::map<std::string, std::uint64_t> pins = {
+        {"format", format_plan(of_run).last < 4 ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4},
+        {"kafka", 1},
+        {"kafka_join_delay_ms", 0},
+        {"replication_window_bytes", TRIAL_WINDOW_BYTES},
+        {"segment_max_bytes", 1u << 20},
+        {"checkpoint_every_bytes", 512u << 10},
+        {"checkpoint_budget_bytes", 4u << 20},
+        {"journal_file_bytes", 1u << 20},
+        {"lease_ms", 30'000},
+        {"max_attempts", 1'000},
+        {"unsettled_max", 1'024},
+        {"scrub_pause_ms", 600'000}};
+    pins.insert(of_run.all().begin(), of_run.all().end());
+    return {0, pins};
+}
+
+Result<std::uint64_t> run_trial_on(Site& site, std::uint64_t number) {
+    MORTAR_TRY(site.restart_all());
+    // The leader is then not the preferred node.
+    if (site.cluster().rng().one_in(3)) MORTAR_TRY(site.fail_over());
+    return std::make_unique<AvailabilityTrial>(site.cluster())->run(number);
+}
+
+}  // namespace
+
+Result<std::uint64_t> run_availability_trial(std::uint64_t number, const DrillScene& scene) {
+    MORTAR_SOMETIMES(true, "run: an availability trial follows");
+    const Params params = trial_params(scene.params);
+    const auto site =
+        std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
+    Result<std::uint64_t> checks = run_trial_on(*site, number);
+    MORTAR_TRY(site->finish({}));
+    return checks;
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,102 @@
+#include "sim/workload/kafka_route.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sim/base/kafka_group_messages.h"
+
+namespace mortar::sim {
+
+Result<void> check_kafka_error(const char* api, std::int16_t error) {
+    constexpr std::int16_t RETRIABLE[] = {
+        3,    // UNKNOWN_TOPIC_OR_PARTITION
+        5,    // LEADER_NOT_AVAILABLE
+        6,    // NOT_LEADER_OR_FOLLOWER
+        7,    // REQUEST_TIMED_OUT
+        14,   // COORDINATOR_LOAD_IN_PROGRESS
+        15,   // COORDINATOR_NOT_AVAILABLE
+        16,   // NOT_COORDINATOR
+        19,   // NOT_ENOUGH_REPLICAS
+        20,   // NOT_ENOUGH_REPLICAS_AFTER_APPEND
+        41,   // NOT_CONTROLLER
+        56,   // KAFKA_STORAGE_ERROR
+        78,   // OFFSET_NOT_AVAILABLE
+        100,  // UNKNOWN_TOPIC_ID
+    };
+    if (error == kafka_wire::NO_ERROR) return {};
+    const bool is_retriable = std::ranges::count(RETRIABLE, error) != 0;
+    return make_error(is_retriable ? ErrorCode::QUORUM_LOST : ErrorCode::DAMAGED,
+                      fmt::format("{} gets Kafka error {}", api, error));
+}
+
+Result<void> KafkaRoute::connect_to_any(Fiber& fiber, KafkaConnection& connection) {
+    return connect(fiber, connection, choose_broker());
+}
+
+Result<void> KafkaRoute::connect_to_leader(Fiber& fiber, KafkaConnection& connection,
+                                           const std::string& topic) {
+    MORTAR_TRY(connect_to_any(fiber, connection));
+    const auto metadata = MORTAR_TRY(ask_metadata(fiber, connection, {{topic}}));
+    MORTAR_TRY(check_kafka_error("Metadata", metadata.topics.at(0).error));
+    const kafka_wire::Metadata::Partition& first = metadata.topics.at(0).partitions.at(0);
+    MORTAR_TRY(check_kafka_error("Metadata", first.error));
+    return connect_to_node(fiber, connection, metadata, first.leader);
+}
+
+Result<void> KafkaRoute::connect_to_coordinator(Fiber& fiber, KafkaConnection& connection,
+                                                const std::string& group) {
+    MORTAR_TRY(connect_to_any(fiber, connection));
+    // Real clients refresh their metadata when they look for a coordinator.
+    if (discovery_ == Discovery::AS_REAL_CLIENTS) MORTAR_TRY(ask_metadata(fiber, connection, {}));
+    const auto found =
+        MORTAR_TRY(connection.call(fiber, kafka_wire::FindCoordinator{{group}})).groups.at(0);
+    MORTAR_TRY(check_kafka_error("FindCoordinator", found.error));
+    return connect(fiber, connection, found.coordinator.address());
+}
+
+// An error code in a response leaves a real client's connection open.
+void KafkaRoute::on_error(const Error& error) {
+    if (error.code == ErrorCode::QUORUM_LOST) return;
+    std::erase(known_, connected_);
+    connected_.clear();
+}
+
+Result<kafka_wire::Metadata::Response> KafkaRoute::ask_metadata(
+    Fiber& fiber, KafkaConnection& connection, std::vector<kafka_wire::Metadata::Asked> topics) {
+    auto metadata = MORTAR_TRY(connection.call(fiber, kafka_wire::Metadata{std::move(topics)}));
+    known_.clear();
+    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers)
+        known_.push_back(broker.endpoint.address());
+    return metadata;
+}
+
+Result<void> KafkaRoute::connect_to_node(Fiber& fiber, KafkaConnection& connection,
+                                         const kafka_wire::Metadata::Response& metadata,
+                                         std::int32_t node_id) {
+    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers) {
+        if (broker.endpoint.node_id == node_id)
+            return connect(fiber, connection, broker.endpoint.address());
+    }
+    return make_error(ErrorCode::QUORUM_LOST, "Metadata lacks the leader's address");
+}
+
+Result<void> KafkaRoute::connect(Fiber& fiber, KafkaConnection& connection,
+                                 const std::string& address) {
+    connected_ = address;
+    return connection.open(fiber, address);
+}
+
+std::string KafkaRoute::choose_broker() {
+    if (discovery_ == Discovery::RANDOM_BROKER)
+        return kafka_address(rng_.below(broker_count_), broker_count_);
+    if (!connected_.empty()) return connected_;
+    if (known_.empty()) {
+        for (std::size_t i = 0; i < broker_count_; ++i)
+            known_.push_back(kafka_address(i, broker_count_));
+    }
+    return known_[rng_.below(known_.size())];
+}
+
+}  // namespace mortar::sim

@@ -38,16 +38,24 @@ if(NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
   target_link_libraries(sim PRIVATE ${MORTAR_MIMALLOC})
   target_sources(sim PRIVATE tools/programs/sim/huge_pages.cc)
 endif()
+# Reads a data directory without a broker.
+mortar_library(mortar_salvage tools/programs/salvage)
+target_link_libraries(mortar_salvage PUBLIC mortar_broker mortar_io_real)
+# Messages as lines of JSON, which mortarmq and mortarmq-dump both write.
+set(MESSAGE_JSON_SOURCES tools/programs/cli/kafka_record.cc tools/programs/cli/message_json.cc)
+add_library(mortar_message_json STATIC ${MESSAGE_JSON_SOURCES})
+target_link_libraries(mortar_message_json PUBLIC mortar_broker mortar_tools_common)
+mortar_compile_in_batches(mortar_message_json 2)
 mortar_library(mortar_dump tools/programs/dump)
-target_link_libraries(mortar_dump PUBLIC mortar_broker mortar_tools_common)
+target_link_libraries(mortar_dump PUBLIC mortar_salvage mortar_message_json)
 mortar_program(mortarmq-dump tools/programs/dump/main.cc)
 target_link_libraries(mortarmq-dump PRIVATE mortar_dump)
 
 file(GLOB CLI_SOURCES CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} tools/programs/cli/*.cc)
-list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} tools/programs/cli/completion.cc tools/programs/cli/main.cc)
+list(REMOVE_ITEM CLI_SOURCES ${CLI_SHARED} ${MESSAGE_JSON_SOURCES} tools/programs/cli/completion.cc tools/programs/cli/main.cc)
 # `restore` reads a node's settings as the broker does.
 add_library(mortar_cli OBJECT ${CLI_SOURCES} tools/programs/mortarmqd/settings.cc)
-target_link_libraries(mortar_cli PUBLIC mortar_broker mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
+target_link_libraries(mortar_cli PUBLIC mortar_salvage mortar_message_json mortar_broker mortar_tools_common mortar_io_real nlohmann_json::nlohmann_json)
 mortar_compile_in_batches(mortar_cli 20)
 mortar_program(mortarmq tools/programs/cli/main.cc tools/programs/cli/completion.cc)
 target_link_libraries(mortarmq PRIVATE mortar_cli mortar_command_line)
@@ -91,7 +99,7 @@ foreach(program mqtt_pub mqtt_sub mqtt-bridge)
 endforeach()
 
 mortar_precompile_headers(mortar_bench mortar_mqtt)
-mortar_optimize_lightly(mortar_dump mortar_realsim)
+mortar_optimize_lightly(mortar_dump mortar_message_json mortar_realsim mortar_salvage)
 
 install(FILES tools/python/mortarmq.py DESTINATION lib/python3/dist-packages COMPONENT programs)
 

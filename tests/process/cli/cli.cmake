@@ -41,6 +41,10 @@ set_tests_properties(process.dump PROPERTIES TIMEOUT 300)
 add_test(NAME process.dump_directory COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/dump_directory_test.py ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME process.dump_batches COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/dump_batches_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dump_directory process.dump_batches PROPERTIES TIMEOUT 300)
+foreach(suite Frozen Intact Damaged Metadata)
+  add_test(NAME process.salvage_${suite} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/salvage_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+  set_tests_properties(process.salvage_${suite} PROPERTIES TIMEOUT 600)
+endforeach()
 
 # Those of the contract that are built.
 foreach(program mortarmqd mortarmq sim mortarmq-bench mortarmq-hash-token mortarmq-dump mortarmq-migrate mqtt_pub mqtt_sub mqtt-bridge)

@@ -1,4 +1,4 @@
-// The options and help of `backup`, `verify` and `restore`.
+// The options and help of `backup`, `salvage`, `verify` and `restore`.
 #include "tools/programs/cli/arguments.h"
 #include "tools/programs/cli/backup.h"
 #include "tools/programs/cli/local_command.h"
@@ -27,6 +27,22 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
         "groups' "
         "positions,\ndeduplication state and named tokens. It continues after a failover.\n" +
             columns);
+
+    cmdline::App& salvage = *app.add_subcommand(
+        "salvage", "write an archive of a data directory, damaged or not, without a broker");
+    Salvage& saving = bind_local_command(salvage, invocation, salvage_directory);
+    salvage.add_option("DIR", saving.data_dir, "data directory of a stopped node; it is only read")
+        ->required();
+    salvage.add_option("FILE", saving.file, "archive to write; - is standard output")->required();
+    salvage.add_flag("--overwrite", saving.may_overwrite,
+                     "replace FILE once the new archive is complete");
+    set_examples(salvage,
+                 "  mortarmq salvage /var/lib/mortarmq salvaged.mmb\n"
+                 "\nThe archive holds all that can be read, and has gaps for the rest. Standard "
+                 "error says what is lost, and\nwhat may never have been committed. If anything is "
+                 "lost, the result is `incomplete` and the exit code 1;\n`restore` accepts the "
+                 "archive all the same.\n" +
+                     columns);
 
     cmdline::App& verify = *app.add_subcommand("verify", "check an archive, without a broker");
     verify

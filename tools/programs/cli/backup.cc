@@ -19,11 +19,14 @@
 #include "tools/programs/cli/text.h"
 #include "tools/programs/cli/times.h"
 #include "tools/programs/mortarmqd/settings.h"
+#include "tools/programs/salvage/directory_archive.h"
 
 namespace mortar::cli {
 namespace {
 
 using backup::Contents;
+
+constexpr int EXIT_INCOMPLETE = 1;
 
 // A terminal gets one line that is rewritten, and a log a line now and then.
 class ArchiveProgress {
@@ -173,6 +176,38 @@ int take_backup(Fiber& fiber, Session& session, const Backup& arguments) {
                       arguments.file == "-" || arguments.file == "/dev/stdout");
         return EXIT_DONE;
     });
+}
+
+int salvage_directory(const GlobalOptions& options, const Salvage& arguments) {
+    const auto created = ArchiveOutput::create(arguments.file, arguments.may_overwrite);
+    if (!created.ok()) return refuse_archive(arguments.file, created.error());
+    ArchiveOutput& output = **created;
+    Result<void> written;
+    std::optional<ArchiveProgress> progress;
+    backup::ArchiveWriter archive([&](Fiber&, ByteSpan bytes) {
+        progress->show(archive.contents(), output.size_bytes());
+        return written = output.write(bytes);
+    });
+    salvage::Findings findings;
+    const Result<void> read = salvage::with_data_directory(
+        arguments.data_dir, findings,
+        [&](Fiber& fiber, Env& env, const salvage::DataDirectory& directory) {
+            progress.emplace(env.clock);
+            return salvage::write_archive(fiber, env, directory, archive);
+        },
+        {SIGINT, SIGTERM, hangup_signal()});
+    if (progress) progress->end();
+    if (read.is(ErrorCode::CANCELLED)) return EXIT_INTERRUPTED;
+    if (read.ok()) written = output.commit();
+    if (!written.ok()) return refuse_archive(arguments.file, written.error());
+    if (!read.ok()) return refuse(arguments.data_dir + ": " + read.error().detail);
+    for (const std::string& note : findings.notes)
+        complain("note: " + note);
+    for (const std::string& loss : findings.losses)
+        complain("lost: " + loss);
+    print_summary(options, findings.losses.empty() ? "saved" : "incomplete", archive.contents(),
+                  output.size_bytes(), arguments.file == "-" || arguments.file == "/dev/stdout");
+    return findings.losses.empty() ? EXIT_DONE : EXIT_INCOMPLETE;
 }
 
 int verify_backup(const GlobalOptions& options, const Verify& arguments) {

@@ -1,4 +1,4 @@
-// `backup`, `verify` and `restore`.
+// `backup`, `salvage`, `verify` and `restore`.
 #pragma once
 
 #include "tools/programs/cli/cli.h"
@@ -12,6 +12,13 @@ struct Backup {
     bool skips_offline = false;
 };
 int take_backup(Fiber& fiber, Session& session, const Backup& arguments);
+
+struct Salvage {
+    std::string data_dir;
+    std::string file;
+    bool may_overwrite = false;
+};
+int salvage_directory(const GlobalOptions& options, const Salvage& arguments);
 
 struct Verify {
     std::string file;

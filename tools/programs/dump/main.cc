@@ -2,6 +2,7 @@
 // Source: contract 1 (exit 0 sound, 1 damage, 2 arguments, 3 unreadable) and 7.
 #include <algorithm>
 #include <iostream>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -9,6 +10,7 @@
 #include "tools/programs/common/program.h"
 #include "tools/programs/dump/directory_dump.h"
 #include "tools/programs/dump/record_dump.h"
+#include "tools/programs/dump/topic_export.h"
 
 namespace {
 
@@ -20,6 +22,7 @@ constexpr int EXIT_ARGUMENTS = 2;
 constexpr int EXIT_UNREADABLE = 3;
 
 constexpr std::string_view HELP = R"(usage: mortarmq-dump [--values] FILE|DATA_DIR...
+       mortarmq-dump --export TOPIC DATA_DIR
 
 Prints MortarMQ files as text and verifies their checksums. It never modifies a file. The files of a
 running broker may end in a partly written batch. Each message is a `record` line. Messages that are
@@ -40,11 +43,18 @@ A `chunk` holds what compaction kept of topic T; it is in the topic named $compa
   --values    also print message values, as text if they are printable ASCII and otherwise as
               hex:...; for dead letters and replays, original= is the value first published;
               header=NAME becomes header=NAME,VALUE
+  --export TOPIC
+              print the messages of the topic with this name, one partition after another, as
+              `mortarmq consume --json` would; `mortarmq produce --from-json` publishes them again.
+              It includes compacted messages and those in the journal, and leaves out purged ones
+              and those of aborted or open transactions. What cannot be read is named on standard
+              error, and the exit status is then 1
   --help      print this help
   --version   print the version
 
 examples:
   mortarmq-dump data | grep 'DAMAGE\|^end log'            verify a data directory
+  mortarmq-dump --export orders data > orders.jsonl       the messages of a topic
   mortarmq-dump --values data | grep '^record'            every record, once
   mortarmq-dump data/topics/1/0/00000000000000000001.seg
   mortarmq-dump data/topics/1/0 | grep -c '^record'
@@ -63,9 +73,43 @@ int dump_path(const std::string& path) {
     return dumped.sound ? EXIT_SOUND : EXIT_DAMAGE;
 }
 
+int refuse(const std::string& why) {
+    cli::print_stderr("mortarmq-dump: {}; see --help\n", why);
+    return EXIT_ARGUMENTS;
+}
+
+int export_topic(const std::string& topic, const std::vector<std::string>& paths) {
+    if (topic.empty()) return refuse("--export needs the name of a topic");
+    if (paths.size() != 1) return refuse("--export TOPIC needs one data directory");
+    salvage::Findings findings;
+    const Result<std::uint64_t> count = dump::export_topic(paths.front(), topic, findings);
+    if (count.is(ErrorCode::CANCELLED)) return EXIT_UNREADABLE;
+    for (const std::string& note : findings.notes)
+        cli::print_stderr("mortarmq-dump: note: {}\n", note);
+    for (const std::string& loss : findings.losses)
+        cli::print_stderr("mortarmq-dump: lost: {}\n", loss);
+    if (!count.ok()) {
+        cli::print_stderr("mortarmq-dump: {}: {}\n", paths.front(), count.error().detail);
+        const bool is_argument =
+            count.is(ErrorCode::UNKNOWN_TOPIC) || count.is(ErrorCode::INVALID_ARGUMENT);
+        return is_argument ? EXIT_ARGUMENTS : EXIT_UNREADABLE;
+    }
+    cli::print_stderr("exported {}\n", cli::counted(*count, "message"));
+    return findings.losses.empty() ? EXIT_SOUND : EXIT_DAMAGE;
+}
+
 int run(const std::vector<std::string>& words) {
+    constexpr std::string_view EXPORT_IS = "--export=";
     std::vector<std::string> paths;
-    for (const std::string& word : words) {
+    std::optional<std::string> exported;
+    for (std::size_t i = 0; i < words.size(); ++i) {
+        const std::string& word = words[i];
+        if (word == "--export" || word.starts_with(EXPORT_IS)) {
+            if (exported) return refuse("--export takes one topic at a time");
+            exported = word.substr(std::min(word.size(), EXPORT_IS.size()));
+            if (word == "--export" && i + 1 < words.size()) exported = words[++i];
+            continue;
+        }
         if (word == "--values") {
             dump::enable_values();
             continue;
@@ -85,6 +129,7 @@ int run(const std::vector<std::string>& words) {
         }
         paths.push_back(word);
     }
+    if (exported) return export_topic(*exported, paths);
     if (paths.empty()) {
         std::cerr << HELP;
         return EXIT_ARGUMENTS;

@@ -1,0 +1,216 @@
+#include "core/log/surviving_segment.h"
+
+#include <algorithm>
+
+#include "core/log/segment_owner.h"
+#include "core/log/whole_file.h"
+
+namespace mortar {
+namespace {
+
+constexpr std::size_t STATED_HEAD_BYTES = RECORD_FIXED_BYTES + RECORD_SPAN_BYTES;
+
+// The offsets are those of docs/file-formats.md.
+CorruptHead stated_head(ByteSpan bytes) {
+    return {.sequence = Sequence(load_be<std::uint64_t>(&bytes[16])),
+            .span = unverified_span(bytes),
+            .kind = static_cast<RecordKind>(bytes[52]),
+            .producer_id = ProducerId(load_be<std::uint64_t>(&bytes[24])),
+            .value_bytes = load_be<std::uint32_t>(&bytes[12])};
+}
+
+// Whether or not it is valid in this file.
+bool looks_like_mark(ByteSpan bytes) {
+    const auto kind = static_cast<MarkKind>(ByteReader(bytes).u32());
+    return kind == MarkKind::BATCH || kind == MarkKind::INNER;
+}
+
+template <class T>
+bool is_lost_file(const Result<T>& result) {
+    return result.is(ErrorCode::NOT_FOUND) || result.is(ErrorCode::IO_ERROR);
+}
+
+}  // namespace
+
+Result<SurvivingSegment> SurvivingSegment::open(Fiber& fiber, Disk& disk,
+                                                const std::string& directory, Extent extent,
+                                                bool writes_blocks) {
+    SurvivingSegment segment(extent);
+    const std::string path = join_path(directory, segment_file_name(extent.base));
+    Result<std::unique_ptr<File>> file = disk.open(fiber, path, OpenMode::READ);
+    if (is_lost_file(file)) return segment;
+    segment.file_ = MORTAR_TRY(std::move(file));
+    const Result<ByteVector> head = segment.read_bytes(fiber, 0, BLOCK_SEGMENT_HEAD_BYTES);
+    if (is_lost_file(head)) return segment;
+    if (!head.ok()) return head.error();
+    // The directory's format is known, so a version from the future is corruption too.
+    const Result<std::optional<Layout>> layout = decode_segment_head(*head, path);
+    segment.has_head_ = layout.ok() && layout->has_value();
+    segment.layout_ =
+        segment.has_head_ ? **layout : new_segment_layout(writes_blocks, directory, extent.base);
+    if (!belongs_to_another_log(segment.layout_, directory, extent.base))
+        segment.scan_.emplace(segment.file_, SEGMENT_HEAD_BYTES, SCAN_BLOCK_BYTES_MAX,
+                              segment.layout_);
+    return segment;
+}
+
+Result<void> SurvivingSegment::skip_to(Fiber& fiber, Disk& disk, const std::string& directory,
+                                       Sequence sequence) {
+    if (!scan_ || sequence <= extent_.base) return {};
+    const auto located = Segment(disk, directory, extent_.base, layout_).locate(fiber, sequence);
+    if (located.is(ErrorCode::CANCELLED)) return located.error();
+    if (!located.ok() || !*located) return {};
+    scan_->set_place((*located)->file_offset);
+    next_ = (*located)->first;
+    return {};
+}
+
+SurvivingSegment::MaybeFound SurvivingSegment::next(Fiber& fiber) {
+    corrupt_head_.reset();
+    if (!scan_) return std::optional<RecordScan::Found>();
+    MaybeFound found = read_next(fiber);
+    if (!found.ok() && !is_lost_file(found)) return found;
+    if (!found.ok() || !*found || (*found)->record.last() > extent_.last) {
+        has_torn_end_ = has_torn_end_ || !found.ok();
+        scan_.reset();
+        return std::optional<RecordScan::Found>();
+    }
+    next_ = (*found)->record.last().next();
+    previous_unix_ms_ = (*found)->record.timestamp_unix_ms;
+    return found;
+}
+
+SurvivingSegment::MaybeFound SurvivingSegment::read_next(Fiber& fiber) {
+    if (next_ > extent_.last) return std::optional<RecordScan::Found>();
+    std::optional<RecordScan::Found> found = MORTAR_TRY(scan_->next(fiber, next_));
+    if (!found) found = MORTAR_TRY(resume(fiber));
+    if (!found) MORTAR_TRY(examine_end(fiber));
+    return found;
+}
+
+// Leaves the scan where it is if no record follows.
+SurvivingSegment::MaybeFound SurvivingSegment::resume(Fiber& fiber) {
+    if (!layout_.has_blocks()) return scan_->search(fiber, next_, extent_.last, false, UINT64_MAX);
+    scan_->set_place(std::max(scan_->place(), BLOCK_BYTES));
+    if (const auto stepped = MORTAR_TRY(step_over(fiber))) return stepped;
+    RecordScan ahead = *scan_;
+    const auto marked = MORTAR_TRY(ahead.search(fiber, next_, extent_.last, false, UINT64_MAX));
+    const std::uint64_t end_offset = marked ? marked->file_offset : UINT64_MAX;
+    if (const auto searched = MORTAR_TRY(search_bytes(fiber, end_offset))) return searched;
+    if (marked) scan_ = std::move(ahead);
+    return marked;
+}
+
+// If the corrupt record's length and span are intact, they name the place and the sequence of the next one.
+SurvivingSegment::MaybeFound SurvivingSegment::step_over(Fiber& fiber) {
+    const std::optional<RecordScan::Found> none;
+    std::uint64_t at = scan_->place();
+    if (is_all_zeros(MORTAR_TRY(read_bytes(fiber, at, RECORD_LEN_FIELD_BYTES))))
+        at = layout_.batch_start_after(at);
+    if (layout_.is_aligned(at)) {
+        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+        if (!layout_.read_mark(MarkKind::BATCH, at, mark) &&
+            !layout_.read_mark(MarkKind::INNER, at, mark))
+            return none;
+        at += MARK_BYTES;
+    }
+    const ByteVector head = MORTAR_TRY(read_bytes(fiber, at, STATED_HEAD_BYTES));
+    if (head.size() < STATED_HEAD_BYTES) return none;
+    const CorruptHead stated = stated_head(head);
+    if (looks_like_record(head) && stated.sequence == next_) corrupt_head_ = stated;
+    if (stated.span > sequence_distance(next_, extent_.last)) return none;
+    const std::uint64_t after = at + RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
+    const std::optional<Run> run = MORTAR_TRY(run_at(fiber, after, next_.plus(stated.span)));
+    if (!run) return none;
+    // The block in which the last intact record ends is this log's, and so is one with a valid mark.
+    const bool is_proven = run->first.file_offset != after || block_floor(after) == block_floor(at);
+    const bool is_confirmed = (run->crosses_block || run->reaches_mark) &&
+                              run->first.record.timestamp_unix_ms >= previous_unix_ms_;
+    return is_proven || is_confirmed ? continue_at(fiber, *run) : none;
+}
+
+// Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
+SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
+                                                            std::uint64_t end_offset) {
+    const std::uint64_t start = scan_->place();
+    const std::uint64_t proven_end = block_ceil(start);
+    ByteVector window;
+    std::uint64_t window_offset = 0;
+    for (std::uint64_t at = start; at < end_offset;) {
+        if (at + RECORD_FIXED_BYTES > window_offset + window.size()) {
+            fiber.scheduler().yield_if_due(fiber);
+            window = MORTAR_TRY(read_bytes(fiber, at, SCAN_BLOCK_BYTES_MIN));
+            window_offset = at;
+            if (window.size() < RECORD_FIXED_BYTES) break;
+            if (is_all_zeros(window)) at += window.size() - RECORD_FIXED_BYTES;
+        }
+        const ByteSpan head = ByteSpan(window).subspan(at - window_offset, RECORD_FIXED_BYTES);
+        std::optional<Run> run;
+        if (load_be<std::uint32_t>(head.data()) >= RECORD_LEN_BASE && looks_like_record(head))
+            run = MORTAR_TRY(run_at(fiber, at, stated_head(head).sequence));
+        if (!run) {
+            ++at;
+            continue;
+        }
+        // A write that was meant for another file begins with a mark that is invalid here.
+        const bool is_foreign =
+            at % BLOCK_BYTES == MARK_BYTES &&
+            looks_like_mark(MORTAR_TRY(read_bytes(fiber, at - MARK_BYTES, MARK_BYTES)));
+        if (run->reaches_mark && (run->crosses_block || at < proven_end) && !is_foreign &&
+            run->first.record.sequence >= next_)
+            return continue_at(fiber, *run);
+        at = run->end_offset;
+    }
+    return std::optional<RecordScan::Found>();
+}
+
+// Only the numbers of its first record stay valid.
+Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fiber,
+                                                                      std::uint64_t file_offset,
+                                                                      Sequence sequence) {
+    RecordScan scan(file_, file_offset, SCAN_BLOCK_BYTES_MIN, layout_);
+    std::optional<RecordScan::Found> found = MORTAR_TRY(scan.next(fiber, sequence));
+    if (!found) return std::optional<Run>();
+    Run run{*found};
+    while (found && !run.reaches_mark) {
+        run.end_offset = found->end_offset;
+        run.crosses_block = run.crosses_block || block_ceil(found->file_offset) < run.end_offset;
+        sequence = found->record.last().next();
+        found = MORTAR_TRY(scan.next(fiber, sequence));
+        run.reaches_mark = found && found->file_offset != run.end_offset;
+        fiber.scheduler().yield_if_due(fiber);
+    }
+    if (!run.reaches_mark) {
+        const std::uint64_t at = layout_.batch_start_after(run.end_offset);
+        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+        const Sequence last(sequence.value - 1);
+        run.reaches_mark =
+            last == extent_.last || layout_.read_mark(MarkKind::END, at, mark) == last.value;
+    }
+    return std::optional(run);
+}
+
+SurvivingSegment::MaybeFound SurvivingSegment::continue_at(Fiber& fiber, const Run& run) {
+    scan_->set_place(run.first.file_offset);
+    return scan_->next(fiber, run.first.record.sequence);
+}
+
+Result<void> SurvivingSegment::examine_end(Fiber& fiber) {
+    if (!layout_.has_blocks()) {
+        has_torn_end_ = MORTAR_TRY(scan_->anything_behind(fiber));
+    } else if (const auto mark = MORTAR_TRY(scan_->find_end_mark(fiber))) {
+        marked_last_ = mark->last;
+    } else {
+        has_torn_end_ = true;
+    }
+    return {};
+}
+
+Result<ByteVector> SurvivingSegment::read_bytes(Fiber& fiber, std::uint64_t file_offset,
+                                                std::size_t size_bytes) {
+    ByteVector bytes(size_bytes);
+    bytes.resize(MORTAR_TRY(file_->read_at(fiber, file_offset, bytes)));
+    return bytes;
+}
+
+}  // namespace mortar

@@ -1,0 +1,181 @@
+#include "tools/programs/salvage/directory_archive.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "core/log/log_start.h"
+#include "core/replica/replicated_log.h"
+#include "tools/programs/salvage/group_positions.h"
+
+namespace mortar::salvage {
+namespace {
+
+using backup::Section;
+
+constexpr std::size_t SECTION_BYTES = std::size_t{1} << 20;
+// If a log's deduplication state is larger than this, each producer keeps only its newest runs.
+constexpr std::size_t START_BYTES_MAX = std::size_t{8} << 20;
+constexpr std::size_t START_RUNS_KEPT = 256;
+constexpr std::size_t NAMED_UNCOMMITTED_COUNT_MAX = 20;
+constexpr std::uint16_t FORMAT_OF_GAPS = 4;
+
+struct PlannedLog {
+    BackupManifest::Log log;
+    LogContent content = LogContent::MESSAGES;
+    LogStart start;
+    std::vector<Hole> holes;
+};
+
+class DirectoryArchiver {
+  public:
+    DirectoryArchiver(const DataDirectory& directory, backup::ArchiveWriter& archive)
+        : directory_(directory), archive_(archive) {}
+
+    Result<void> run(Fiber& fiber, Env& env) {
+        manifest_ = {env.rng.stream("salvage").next(), directory_.metadata_unix_ms(),
+                     std::max({directory_.promised_epoch(),
+                               directory_.catalog().last_leader_epoch(), LeaderEpoch(1)}),
+                     directory_.catalog()};
+        const GroupPositions groups = MORTAR_TRY(GroupPositions::read(fiber, directory_));
+        for (const BackupManifest::Log& log : logs_to_copy(directory_.catalog())) {
+            if (log.key.topic_id != LEDGER_TOPIC)
+                MORTAR_TRY(plan(fiber, log, groups.reached(log.key)));
+        }
+        if (uncommitted_count_ > NAMED_UNCOMMITTED_COUNT_MAX)
+            note(fmt::format("the same holds for the last records of {} more partitions",
+                             uncommitted_count_ - NAMED_UNCOMMITTED_COUNT_MAX));
+        if (manifest_.taken_unix_ms == 0) manifest_.taken_unix_ms = env.clock.wall_unix_ms();
+        const std::vector<ByteVector> ledger =
+            groups.records(manifest_.leader_epoch, manifest_.taken_unix_ms);
+        if (!ledger.empty()) {
+            manifest_.logs.push_back(
+                {ledger_log(manifest_.catalog.ledger().last), {}, Sequence(ledger.size())});
+        }
+        for (const PlannedLog& planned : planned_)
+            manifest_.logs.push_back(planned.log);
+        MORTAR_TRY(archive_.add(fiber, Section::MANIFEST, manifest_.encode()));
+        for (const ByteVector& record : ledger)
+            MORTAR_TRY(add_record(fiber, record));
+        MORTAR_TRY(flush(fiber));
+        for (const PlannedLog& planned : planned_)
+            MORTAR_TRY(copy(fiber, planned));
+        return archive_.add(fiber, Section::END, {});
+    }
+
+  private:
+    void note(std::string text) { directory_.findings().notes.push_back(std::move(text)); }
+
+    Result<void> plan(Fiber& fiber, BackupManifest::Log log, Sequence delivered) {
+        const Catalog& catalog = directory_.catalog();
+        const Topic& topic = *catalog.find_topic(log.key.topic_id);
+        // An archive leaves out the companion of a deleted topic.
+        if (topic.is_companion() && catalog.find_topic(topic.companion_of) == nullptr) return {};
+        const LogSurvey survey = MORTAR_TRY(directory_.survey(fiber, log.key, delivered));
+        const Sequence committed =
+            std::max(delivered, catalog.known_end(topic, log.key.partition.value));
+        // Readers do not use later chunks yet, and a batch that lacks its end was never committed.
+        log.last = topic.is_companion() ? committed : survey.end().last;
+        if (const auto incomplete = survey.windows().batches().unfinished_from())
+            log.last = std::max(committed, Sequence(incomplete->value - 1));
+        if (log.last == Sequence(0)) return {};
+        manifest_.leader_epoch = std::max(manifest_.leader_epoch, survey.end().leader_epoch);
+        manifest_.taken_unix_ms = std::max(manifest_.taken_unix_ms, survey.newest_unix_ms());
+        PlannedLog& planned = planned_.emplace_back(log, content_of(topic), start_of(survey));
+        for (const Hole& hole : survey.holes()) {
+            if (hole.last > log.trimmed) planned.holes.push_back(hole);
+        }
+        if (!planned.holes.empty() && planned.content == LogContent::MESSAGES) allow_gaps();
+        if (!topic.is_internal())
+            note_uncommitted(log, std::max(committed, survey.known_committed()));
+        return {};
+    }
+
+    static LogStart start_of(const LogSurvey& survey) {
+        LogEnd start = survey.start();
+        if (start.last > Sequence(0))
+            start.leader_epoch = std::max(start.leader_epoch, LeaderEpoch(1));
+        const ProducerWindows& windows = survey.windows();
+        const bool fits = windows.bytes_through(start.last) <= START_BYTES_MAX;
+        return {start, windows.encode_newest_runs(start.last,
+                                                  fits ? PRODUCER_WINDOW_COUNT : START_RUNS_KEPT)};
+    }
+
+    void allow_gaps() {
+        if (manifest_.catalog.features().stored_batches) return;
+        note(fmt::format(
+            "only storage format {} has gaps, so the archive has that format and not {}",
+            FORMAT_OF_GAPS, manifest_.catalog.format()));
+        raise_format(manifest_.catalog, FORMAT_OF_GAPS);
+    }
+
+    void note_uncommitted(const BackupManifest::Log& log, Sequence committed) {
+        if (!directory_.is_cluster_member() || log.last <= committed) return;
+        if (++uncommitted_count_ > NAMED_UNCOMMITTED_COUNT_MAX) return;
+        note(fmt::format("{}: this node cannot prove that sequences {} to {} were committed",
+                         directory_.name_of(log.key), committed.next().value, log.last.value));
+    }
+
+    Result<void> copy(Fiber& fiber, const PlannedLog& planned) {
+        if (planned.log.trimmed > Sequence(0))
+            MORTAR_TRY(
+                archive_.add(fiber, Section::LOG_START, encode_log_start(fiber, planned.start)));
+        SurvivingRecords log = MORTAR_TRY(directory_.open_log(fiber, planned.log.key));
+        Sequence next = planned.start.trimmed.last.next();
+        for (const Hole& hole : planned.holes) {
+            if (hole.first > planned.log.last) break;
+            MORTAR_TRY(copy_records(fiber, log, next, Sequence(hole.first.value - 1)));
+            for (next = hole.first; next <= hole.last;) {
+                ByteVector record;
+                next = append_stand_in(record, hole, planned.content, next, hole.last).next();
+                MORTAR_TRY(add_record(fiber, record));
+            }
+        }
+        MORTAR_TRY(copy_records(fiber, log, next, planned.log.last));
+        return flush(fiber);
+    }
+
+    Result<void> copy_records(Fiber& fiber, SurvivingRecords& log, Sequence from,
+                              Sequence through) {
+        while (from <= through) {
+            const RecordBytes records = MORTAR_TRY(log.read(fiber, from, through));
+            if (records.parts.empty() || records.first != from)
+                return make_error(ErrorCode::DAMAGED,
+                                  fmt::format("record {} of {} could be read at first, but not "
+                                              "now; copy the directory to a sound disk",
+                                              from.value, log.files().directory));
+            MORTAR_TRY(for_each_record(
+                records, [&](const Record&, ByteSpan bytes) { return add_record(fiber, bytes); }));
+            from = records.last.next();
+        }
+        return {};
+    }
+
+    Result<void> add_record(Fiber& fiber, ByteSpan record) {
+        if (section_.size() + record.size() > SECTION_BYTES) MORTAR_TRY(flush(fiber));
+        ByteWriter(section_).bytes(record);
+        return {};
+    }
+
+    Result<void> flush(Fiber& fiber) {
+        if (!section_.empty()) MORTAR_TRY(archive_.add(fiber, Section::RECORDS, section_));
+        section_.clear();
+        return {};
+    }
+
+    const DataDirectory& directory_;
+    backup::ArchiveWriter& archive_;
+    BackupManifest manifest_;
+    std::vector<PlannedLog> planned_;
+    std::size_t uncommitted_count_ = 0;
+    ByteVector section_;
+};
+
+}  // namespace
+
+Result<void> write_archive(Fiber& fiber, Env& env, const DataDirectory& directory,
+                           backup::ArchiveWriter& archive) {
+    return DirectoryArchiver(directory, archive).run(fiber, env);
+}
+
+}  // namespace mortar::salvage

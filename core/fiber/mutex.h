@@ -37,6 +37,7 @@ class Mutex {
     };
 
     bool is_locked() const { return locked_; }
+    bool has_waiters() const { return !waiters_.empty(); }
 
     Result<Guard> lock(Fiber& fiber, MonoTime deadline = NEVER) {
         if (!locked_) {

@@ -44,9 +44,16 @@ bool Caretaker::has_mark(PartitionKey key) const {
 // --- damage that is known
 
 void Caretaker::on_damaged(PartitionKey key) {
-    if (key == METADATA_LOG || !damaged_.try_emplace(key, Damage{env_.clock.now()}).second) return;
+    const auto known = damaged_.find(key);
+    if (key == METADATA_LOG || (known != damaged_.end() && !known->second.missing_count)) return;
+    damaged_.insert_or_assign(key, Damage{env_.clock.now()});
     ++stats_.damaged_count;
     wanted_.notify_all();
+}
+
+void Caretaker::on_behind(PartitionKey key, std::uint64_t missing_count) {
+    Damage& damage = damaged_.try_emplace(key, Damage{env_.clock.now(), {}, 0}).first->second;
+    if (damage.missing_count) damage.missing_count = missing_count;
 }
 
 bool Caretaker::holds_damage() const {
@@ -89,6 +96,8 @@ Result<void> Caretaker::tend_all(Fiber& fiber) {
     std::vector<PartitionKey> keys;
     for (const auto& [key, damage] : damaged_)
         keys.push_back(key);
+    std::ranges::stable_sort(keys, {},
+                             [this](PartitionKey key) { return damaged_.at(key).missing_count; });
     // In batches, because repairs that overlap share a lock which others need in between.
     for (std::size_t first = 0; first < keys.size(); first += REPAIRING_LOGS_MAX) {
         const std::size_t count = std::min(REPAIRING_LOGS_MAX, keys.size() - first);
@@ -129,8 +138,15 @@ Result<void> Caretaker::tend_and_report(Fiber& fiber, PartitionKey key) {
     if (done.ok() || done.is(ErrorCode::CANCELLED)) return done;
     const auto found = damaged_.find(key);
     const std::string reason = done.error().to_string();
-    if (found != damaged_.end() && std::exchange(found->second.reason, reason) != reason)
+    if (found == damaged_.end() || std::exchange(found->second.reason, reason) == reason) return {};
+    const bool is_interrupted = done.is(ErrorCode::STALE_LEADER_EPOCH) ||
+                                done.is(ErrorCode::CONNECTION_CLOSED) ||
+                                done.is(ErrorCode::TIMED_OUT);
+    if (!found->second.missing_count) {
         env_.log.warn("log_not_repaired", {{"log", log_name(key)}, {"reason", reason}});
+    } else if (!is_interrupted) {
+        env_.log.warn("log_not_caught_up", {{"log", log_name(key)}, {"reason", reason}});
+    }
     return {};
 }
 
@@ -217,7 +233,12 @@ Result<void> Caretaker::note_whole(Fiber& fiber, PartitionKey key) {
     log = logs_.find(key);
     // Tended to again. The repair may have shown that the log has lost records too.
     if (log == nullptr || log->faulty_from() || has_mark(key) || lost_.contains(key)) return {};
-    damaged_.erase(key);
+    if (const auto entry = damaged_.extract(key); entry && entry.mapped().missing_count) {
+        MORTAR_SOMETIMES(true, "caretaker: a log has caught up after its node's installation");
+        env_.log.info("log_caught_up",
+                      {{"log", log_name(key)}, {"end", std::to_string(log->end().last.value)}});
+        return {};
+    }
     scrub_soon_.insert(key);
     scrub_wanted_.notify_all();
     ++stats_.repaired_count;

@@ -216,11 +216,19 @@ std::size_t CatchUp::fetching_count() const {
     return std::max<std::size_t>(fetching_->used(), 1);
 }
 
+bool CatchUp::has_given_up(const CopySource& source) const {
+    return (env_.clock.now() >= source.give_up_at && fetched_bytes_ >= source.give_up_at_bytes) ||
+           (source.yields != nullptr && source.yields->has_waiters());
+}
+
 Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence from,
                                       Sequence through) {
     const PartitionKey key = reader.log();
-    if (env_.clock.now() >= reader.source().give_up_at)
+    if (has_given_up(reader.source())) {
+        // The other logs would keep the caller waiting for their responses, which takes seconds on a slow link.
+        requests_->on_given_up(reader.source().node);
         return make_error(ErrorCode::TIMED_OUT, log_name(key) + " takes long to fetch");
+    }
     const auto check_space = [&](std::size_t bytes) -> Result<void> {
         if (space_ == nullptr || space_->may_fetch(key, bytes)) return {};
         MORTAR_SOMETIMES(true, "catch_up: out of space, it fetches no messages");
@@ -230,6 +238,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence 
     };
     MORTAR_TRY(check_space(0));
     FetchedRecords fetched = MORTAR_TRY(reader.fetch(fiber, from, through, fetching_count()));
+    fetched_bytes_ += fetched.bytes.size();
     if (await_format_) MORTAR_TRY(await_format_(fiber, key, fetched.bytes));
     // The fetches of other logs may have taken the space meanwhile.
     MORTAR_TRY(check_space(fetched.bytes.size()));

@@ -11,7 +11,7 @@
 // Errors:   STALE_LEADER_EPOCH (this node, or the peer, has promised a higher one), DIVERGENT_COMMITTED (it would have to cut
 //           what it knows committed: nothing was cut), NOT_FOUND (the log is gone), MALFORMED_PAYLOAD (the copy is not as it
 //           was said to be), STORAGE_HIGH_WATERMARK (the SpaceBudget refuses a fetch; an intact log is then a prefix of the
-//           peer's), TIMED_OUT (also at the source's give_up_at), those of PeerRequests, AwaitFormat and the log, CANCELLED. After an error the log is its old one, or a
+//           peer's), TIMED_OUT (also once has_given_up), those of PeerRequests, AwaitFormat and the log, CANCELLED. After an error the log is its old one, or a
 //           prefix of the peer's copy.
 // Suspends: what takes Fiber&.
 // Source:   design 4 (election, catch-up).
@@ -23,6 +23,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/event.h"
+#include "core/fiber/mutex.h"
 #include "core/fiber/quota.h"
 #include "core/replica/peer_requests.h"
 #include "core/replica/promise.h"
@@ -51,7 +52,11 @@ struct CopySource {
     NodeId node;
     LeaderEpoch leader_epoch;  // that this node has promised: an older asker is refused
     LogEnd end;  // the copy counts up to here, and with what a leader appended in leader_epoch
-    MonoTime give_up_at = NEVER;  // no fetch begins after it
+    // No fetch begins once this time has come and CatchUp::fetched_bytes has reached this count.
+    MonoTime give_up_at = NEVER;
+    std::uint64_t give_up_at_bytes = 0;
+    // Nor while another fiber waits for this mutex, which the caller holds. May be null.
+    const Mutex* yields = nullptr;
 };
 
 class CatchUp {
@@ -96,6 +101,9 @@ class CatchUp {
     void limit_requests(MonoTime limit) {
         if (requests_ != nullptr) requests_->set_limit(limit);
     }
+    // Of all logs, since this node started.
+    std::uint64_t fetched_bytes() const { return fetched_bytes_; }
+    bool has_given_up(const CopySource& source) const;
     // Nothing is changed for the sake of an epoch that is over: STALE_LEADER_EPOCH.
     Result<void> still(LeaderEpoch leader_epoch) const;
     // Of any log of the node.
@@ -145,6 +153,7 @@ class CatchUp {
     std::uint64_t bytes_per_second_;
     AwaitFormat await_format_;  // may be null
     MonoTime may_fetch_at_{};
+    std::uint64_t fetched_bytes_ = 0;
     std::shared_ptr<Quota> fetching_ = std::make_shared<Quota>(FETCHING_LOGS_MAX);
     Event flushed_;
 };

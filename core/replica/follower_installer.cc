@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "core/fiber/concurrently.h"
 #include "core/fiber/deadline.h"
 #include "core/replica/fiber_names.h"
 #include "core/replica/offline_mark.h"
@@ -14,6 +13,10 @@ namespace {
 
 constexpr Duration RECONCILE_RETRY = milliseconds(200);
 constexpr Duration FULL_DISK_RETRY = seconds(1);
+// An installation stops fetching once it has taken this long and has received so many responses of full size. The second condition
+// keeps logs that lack only a few records in the installation, where they share their syncs.
+constexpr Duration BACKLOG_PATIENCE = milliseconds(500);
+constexpr std::uint64_t BACKLOG_FETCH_COUNT = 2;
 
 std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
     std::map<PartitionKey, LogEnd> base;
@@ -176,39 +179,91 @@ Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
     return {};
 }
 
-// A log that does not fit on the disk does not stop the others, whose trims may make room for it.
 Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
                                                const peer::Install& install,
                                                std::set<PartitionKey>& excluded) {
-    const LeaderEpoch leader_epoch = install.leader_epoch;
-    const std::map<PartitionKey, LogEnd> base = base_of(install);
     const std::vector<PartitionKey> offline = offline_in(install);
     MORTAR_TRY(mark_offline(fiber, store_, logs_, offline));
     excluded.insert(offline.begin(), offline.end());
     MORTAR_TRY(exclude_unopenable(fiber, excluded));
-    std::vector<std::pair<PartitionKey, CopySource>> sources;
-    for (const PartitionKey key : logs_.keys()) {
-        if (key != METADATA_LOG && !excluded.contains(key))
-            sources.emplace_back(key, CopySource{leader, leader_epoch, end_in(base, key)});
-    }
+    const bool waits_for_space = may_use_reserve_soon();
+    const Sources sources = sources_of(leader, install, excluded);
     MORTAR_TRY(caretaker_.level_many(fiber, sources));
-    Result<void> space;
-    std::vector<PartitionKey> prefixes;
+    Sources behind;
     for (const auto& [key, source] : sources) {
         env_.scheduler.yield_if_due(fiber);
-        MORTAR_TRY(catch_up_.still(leader_epoch));
+        MORTAR_TRY(catch_up_.still(install.leader_epoch));
         if (logs_.find(key) == nullptr) continue;
+        if (missing_count(key, source) > 0 && catch_up_.has_given_up(source)) {
+            behind.emplace_back(key, source);
+            continue;
+        }
         Result<void> reconciled = reconcile_log(fiber, key, source, excluded);
-        if (!reconciled.ok() && !reconciled.is(ErrorCode::STORAGE_HIGH_WATERMARK))
-            return reconciled;
-        if (!reconciled.ok()) space = reconciled;
-        const ReplicatedLog* log = logs_.find(key);
-        if (log != nullptr && !log->faulty_from() && !excluded.contains(key))
-            prefixes.push_back(key);
+        if (reconciled.ok()) continue;
+        const bool has_backlog =
+            reconciled.is(ErrorCode::TIMED_OUT) && catch_up_.has_given_up(source);
+        const bool lacks_space = reconciled.is(ErrorCode::STORAGE_HIGH_WATERMARK);
+        if (!has_backlog && (!lacks_space || waits_for_space)) return reconciled;
+        behind.emplace_back(key, source);
     }
-    if (space.ok()) return make_all_durable(fiber, env_, logs_, excluded);
-    MORTAR_TRY(learn_commits(fiber, leader, leader_epoch, prefixes));
-    return space;
+    MORTAR_TRY(postpone(fiber, behind, excluded));
+    return make_all_durable(fiber, env_, logs_, excluded);
+}
+
+// The logs that lack the fewest messages come first.
+FollowerInstaller::Sources FollowerInstaller::sources_of(
+    NodeId leader, const peer::Install& install, const std::set<PartitionKey>& excluded) const {
+    const std::map<PartitionKey, LogEnd> base = base_of(install);
+    const MonoTime give_up_at = deadline_after(env_.clock, BACKLOG_PATIENCE);
+    const std::uint64_t give_up_at_bytes =
+        catch_up_.fetched_bytes() + BACKLOG_FETCH_COUNT * options_.flow.fetch_bytes;
+    Sources sources;
+    for (const PartitionKey key : logs_.keys()) {
+        if (key == METADATA_LOG || excluded.contains(key)) continue;
+        // A repair that is interrupted would start again, and an offline mark would hide where the damage is.
+        const MonoTime limit = has_known_damage(store_, logs_, key) ? NEVER : give_up_at;
+        sources.emplace_back(key, CopySource{leader, install.leader_epoch, end_in(base, key), limit,
+                                             give_up_at_bytes});
+    }
+    std::ranges::stable_sort(
+        sources, {}, [this](const auto& each) { return missing_count(each.first, each.second); });
+    return sources;
+}
+
+// At least so many. A log that has diverged lacks more.
+std::uint64_t FollowerInstaller::missing_count(PartitionKey key, const CopySource& source) const {
+    const Sequence held = logs_.find(key)->end().last;
+    return sequence_distance(std::min(held, source.end.last), source.end.last);
+}
+
+// Once a new leader has failed to find its majority elsewhere, fetches may use the disk's reserve (space_budget.h). That is worth
+// waiting for, because the leader can then commit the ends of these logs too.
+bool FollowerInstaller::may_use_reserve_soon() const {
+    const std::optional<KnownLeader>& known = tracker_.last_known();
+    return !(known && known->is_serving) &&
+           env_.clock.now() < tracker_.election_seen_at() + LEADER_HOPE;
+}
+
+// For these logs, this epoch is like an installation that failed, until the Caretaker has reconciled them.
+Result<void> FollowerInstaller::postpone(Fiber& fiber, const Sources& behind,
+                                         std::set<PartitionKey>& excluded) {
+    if (behind.empty()) return {};
+    MORTAR_SOMETIMES(true, "install: logs with a backlog are postponed");
+    std::vector<PartitionKey> keys;
+    keys.reserve(behind.size());
+    for (const auto& [key, source] : behind)
+        keys.push_back(key);
+    MORTAR_TRY(mark_offline(fiber, store_, logs_, keys));
+    std::uint64_t message_count = 0;
+    for (const auto& [key, source] : behind) {
+        excluded.insert(key);
+        if (logs_.find(key) == nullptr) continue;
+        message_count += missing_count(key, source);
+        caretaker_.on_behind(key, missing_count(key, source));
+    }
+    env_.log.info("logs_behind", {{"logs", std::to_string(keys.size())},
+                                  {"missing_messages", std::to_string(message_count)}});
+    return {};
 }
 
 // Their marks say that they took no part in this installation. The Caretaker reconciles each once it opens.
@@ -221,27 +276,6 @@ Result<void> FollowerInstaller::exclude_unopenable(Fiber& fiber, std::set<Partit
         if (logs_.find(key) != nullptr) caretaker_.on_damaged(key);
     }
     return {};
-}
-
-// A node trims only what it knows to be committed, and no APPEND tells it before it is installed.
-// prefixes: logs that hold a prefix of the leader's.
-Result<void> FollowerInstaller::learn_commits(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
-                                              const std::vector<PartitionKey>& prefixes) {
-    const auto learn = [&](Fiber& own, std::size_t i) -> Result<void> {
-        const PartitionKey key = prefixes[i];
-        ReplicatedLog* log = logs_.find(key);
-        if (log == nullptr || log->commit_seq() >= log->end().last) return {};
-        const Result<Sequence> committed = requests_->commit_seq(own, leader, leader_epoch, key);
-        if (committed.is(ErrorCode::NOT_FOUND)) return {};
-        if (!committed.ok()) return committed.error();
-        MORTAR_TRY(catch_up_.still(leader_epoch));
-        log = logs_.find(key);
-        if (log != nullptr && !log->is_closed() && !log->faulty_from())
-            log->advance_commit(*committed);
-        return {};
-    };
-    return run_concurrently(fiber, env_.scheduler, RECONCILING_FIBER, prefixes.size(),
-                            CATCH_UP_FIBERS, learn);
 }
 
 // A log that cannot be reconciled is excluded, so that the others can still be confirmed.

@@ -1,15 +1,19 @@
 // FollowerInstaller installs this node in a leader's epoch: it makes the local logs match the leader's,
 // responds INSTALLED, and starts FollowerSide. It retries until it succeeds or the node promises a
-// higher epoch. Meanwhile it follows the committed metadata, so that a deletion or a trim frees a disk that is too full.
+// higher epoch. Meanwhile it follows the committed metadata, so that a deletion frees a disk that is too full.
+// A log with a backlog, or without room on the disk, does not delay the others. It gets an offline mark, counts in no majority, and
+// is fetched by the Caretaker afterwards.
 // Owns:      one fiber for each installation in progress, which close ends.
 // Suspends:  close.
-// Durable:   the logs and their checkpoints, then the installed epoch, before INSTALLED is sent.
+// Durable:   the logs and their checkpoints, and the marks of those left out, then the installed epoch, before INSTALLED is sent.
 // Invariant: INSTALLED is sent only for the epoch that is both promised and installed.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
+#include <vector>
 
 #include "core/fiber/group.h"
 #include "core/fiber/mutex.h"
@@ -47,8 +51,12 @@ class FollowerInstaller {
     Result<void> reconcile_all(Fiber& fiber, NodeId leader, const peer::Install& install);
     Result<void> reconcile_logs(Fiber& fiber, NodeId leader, const peer::Install& install,
                                 std::set<PartitionKey>& excluded);
-    Result<void> learn_commits(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
-                               const std::vector<PartitionKey>& prefixes);
+    using Sources = std::vector<std::pair<PartitionKey, CopySource>>;
+    Sources sources_of(NodeId leader, const peer::Install& install,
+                       const std::set<PartitionKey>& excluded) const;
+    std::uint64_t missing_count(PartitionKey key, const CopySource& source) const;
+    bool may_use_reserve_soon() const;
+    Result<void> postpone(Fiber& fiber, const Sources& behind, std::set<PartitionKey>& excluded);
     Result<void> reconcile_log(Fiber& fiber, PartitionKey key, const CopySource& source,
                                std::set<PartitionKey>& excluded);
     Result<void> learn_commit(Fiber& fiber, const CopySource& source);

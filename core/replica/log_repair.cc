@@ -135,10 +135,18 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     const LeaderEpoch leader_epoch = store_.promised_epoch();
     const NodeId leader = store_.promised_to();
     if (!is_excluded(key) || !follower_.follows(leader_epoch)) return {};
-    const LogEnd end =
-        MORTAR_TRY(requests_->epoch_end(fiber, leader, leader_epoch, key, leader_epoch));
-    MORTAR_TRY(caretaker_.make_level(fiber, key, {leader, leader_epoch, end}));
-    // Whatever it had lost, it now holds all that the leader holds.
+    CopySource source{leader, leader_epoch, base_of(key)};
+    if (is_offline_mark(store_.mark_of(key).faulty_from) && !has_known_damage(store_, logs_, key)) {
+        // It has confirmed nothing in this epoch, so the base is enough. That can take minutes, but continues where it stopped.
+        source.yields = &reconciling_;
+    } else {
+        source.end =
+            MORTAR_TRY(requests_->epoch_end(fiber, leader, leader_epoch, key, leader_epoch));
+    }
+    const Result<void> made = caretaker_.make_level(fiber, key, source);
+    if (made.is(ErrorCode::STORAGE_HIGH_WATERMARK)) MORTAR_TRY(learn_commit(fiber, key, source));
+    MORTAR_TRY(made);
+    // Whatever it had lost, it now holds all that it can have confirmed.
     const ReplicatedLog* log = logs_.find(key);
     Result<void> forgotten;
     if (log != nullptr && !log->faulty_from()) forgotten = store_.forget(fiber, key);
@@ -146,6 +154,19 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     excluded_.erase(key);
     follower_.take_again(key);
     return forgotten;
+}
+
+// A node trims only what it knows to be committed, and no APPEND tells it that of an excluded log. An intact log whose fetch was
+// refused for lack of space holds a prefix of the leader's.
+Result<void> LogRepair::learn_commit(Fiber& fiber, PartitionKey key, const CopySource& source) {
+    ReplicatedLog* log = logs_.find(key);
+    if (log == nullptr || log->faulty_from() || log->commit_seq() >= log->end().last) return {};
+    const Sequence committed =
+        MORTAR_TRY(requests_->commit_seq(fiber, source.node, source.leader_epoch, key));
+    MORTAR_TRY(catch_up_.still(source.leader_epoch));
+    log = logs_.find(key);
+    if (log != nullptr && !log->is_closed() && !log->faulty_from()) log->advance_commit(committed);
+    return {};
 }
 
 Result<std::shared_ptr<Mutex::Guard>> LogRepair::lock_shared(Fiber& fiber) {
@@ -165,7 +186,8 @@ Result<void> LogRepair::adopt_leader_starts(Fiber& fiber, const peer::Append& ap
             trimmed.push_back(&section);
     }
     if (trimmed.empty()) return {};
-    const auto guard = MORTAR_TRY(reconciling_.lock(fiber));
+    // Every later APPEND waits for this call, so it must not wait for the repairs of other logs.
+    const auto guard = MORTAR_TRY(lock_shared(fiber));
     const auto adopt = [&](Fiber& own, std::size_t index) -> Result<void> {
         const peer::AppendSection& section = *trimmed[index];
         const ReplicatedLog* log = logs_.find(section.log);
@@ -235,12 +257,16 @@ Result<void> LogRepair::mark_for_exclusion(Fiber& fiber, PartitionKey key, const
     return {};
 }
 
+LogEnd LogRepair::base_of(PartitionKey key) const {
+    const auto found = base_.find(key);
+    return found == base_.end() ? LogEnd{} : found->second;
+}
+
 // No APPEND starts before the base, so the missing records have to be fetched, and others truncated.
 void LogRepair::check_base(const ReplicatedLog& log) {
     const PartitionKey key = log.key();
-    const auto found = base_.find(key);
     if (key == METADATA_LOG || log.is_closed() || log.faulty_from() || is_excluded(key)) return;
-    const LogEnd base = found == base_.end() ? LogEnd{} : found->second;
+    const LogEnd base = base_of(key);
     const bool is_old_copy =
         log.end() != log.trimmed() && diverges_from_base(log.end(), base, store_.installed_epoch());
     if (log.end().last >= base.last && !is_old_copy) return;

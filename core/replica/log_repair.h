@@ -57,8 +57,10 @@ class LogRepair {
     // Repairs concern different logs, so they hold reconciling_ together.
     Result<std::shared_ptr<Mutex::Guard>> lock_shared(Fiber& fiber);
     Result<void> repair_from(Fiber& fiber, PartitionKey key, NodeId node, LeaderEpoch leader_epoch);
+    LogEnd base_of(PartitionKey key) const;
     Result<void> verify_mark(Fiber& fiber, PartitionKey key);
     Result<void> reconcile_excluded(Fiber& fiber, PartitionKey key);
+    Result<void> learn_commit(Fiber& fiber, PartitionKey key, const CopySource& source);
 
     Log& log_;
     PromiseStore& store_;

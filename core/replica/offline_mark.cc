@@ -39,6 +39,13 @@ bool is_offline_mark(Sequence faulty_from) {
     return (faulty_from.value & ~(2 * OFFLINE_VERIFIED - 1)) == OFFLINE_TAG;
 }
 
+bool has_known_damage(const PromiseStore& store, ReplicatedLogs& logs, PartitionKey key) {
+    const ReplicatedLog* log = logs.find(key);
+    const Sequence marked = store.mark_of(key).faulty_from;
+    return (log != nullptr && log->faulty_from()) ||
+           (marked > Sequence(0) && !is_offline_mark(marked));
+}
+
 void fold_into_offline_marks(std::vector<LogMark>& marks) {
     const auto has = [&marks](PartitionKey key) {
         return std::ranges::binary_search(marks, key, {}, &LogMark::log);

@@ -1,5 +1,5 @@
-// The mark of a replica whose log is offline (docs/replication.md, "Offline partitions").
-// A node is installed as a whole, but an offline log takes no part in that. Its mark keeps what a vote said of the replica
+// The mark of a replica that took no part in its node's installation: its log is offline (docs/replication.md, "Offline
+// partitions"), or the replica cannot be opened or is still catching up. The mark keeps what a vote said of the replica
 // before. It is stored and sent as a faulty_from beyond the end of any log, which every release reads as "unknown".
 #pragma once
 
@@ -24,6 +24,8 @@ struct OfflineMark {
 };
 
 bool is_offline_mark(Sequence faulty_from);
+// Whether the log is corrupt, or has a mark that says so. An offline mark does not.
+bool has_known_damage(const PromiseStore& store, ReplicatedLogs& logs, PartitionKey key);
 // An installation clears the marks for lost ends, so each offline mark takes over those that concern its log.
 void fold_into_offline_marks(std::vector<LogMark>& marks);
 // What a vote says of a replica that has such a mark.

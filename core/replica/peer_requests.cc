@@ -214,6 +214,10 @@ void PeerRequests::on_channel_down(NodeId node) {
     fail_all(node, make_error(ErrorCode::CONNECTION_CLOSED, "the peer went away"));
 }
 
+void PeerRequests::on_given_up(NodeId node) {
+    fail_all(node, make_error(ErrorCode::TIMED_OUT, "fetching was interrupted"));
+}
+
 void PeerRequests::fail_all(NodeId node, const Error& error) {
     for (const auto& [request_id, waiting] : waiting_) {
         if (waiting->node == node) fail(*waiting, error);

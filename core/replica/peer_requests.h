@@ -61,6 +61,8 @@ class PeerRequests {
     Result<void> on_reply(NodeId node, peer::Op op, ByteSpan payload);
     void on_refused(NodeId node);
     void on_channel_down(NodeId node);
+    // The requests to that node that are under way fail with TIMED_OUT.
+    void on_given_up(NodeId node);
     // A higher leader_epoch than that of all requests under way: they fail.
     void on_promised();
 

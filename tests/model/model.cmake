@@ -54,6 +54,14 @@ function(add_storage_test model name options)
   set_tests_properties(model.${model}.${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300)
 endfunction()
 
+# The model of a log that catches up after its node's installation.
+add_storage_test(installation holds "")
+add_storage_test(installation mark_is_needed "" NO_MARK committed)
+add_storage_test(installation separate_count_is_needed "" NO_SEPARATE_COUNT committed)
+add_storage_test(installation wait_for_base_is_needed "" NO_WAIT_FOR_BASE committed)
+add_storage_test(installation record_proof_is_needed "" NO_RECORD_PROOF committed)
+add_storage_test(installation later_check_is_needed "" NO_LATER_CHECK committed)
+
 # The model of one node's journal. One log is enough to show what each guard is for.
 set(ONE_LOG OTHER_RECORDS=0)
 set(ONE_SOUND_LOG OTHER_RECORDS=0 CORRUPTIONS=0)

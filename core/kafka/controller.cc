@@ -69,7 +69,7 @@ Result<std::vector<NodeId>> Controller::catch_up(Fiber& fiber) {
         const Result<void> current =
             outcome.ok() ? await_catalog(fiber, outcome->last_mutation) : outcome.error();
         if (current.ok()) return std::move(outcome->in_sync);
-        if (clock.now() >= deadline) return current.error();
+        if (clock.now() >= deadline || node_.replica.is_cut_off()) return current.error();
         MORTAR_TRY(
             node_.env.scheduler.sleep_until(fiber, deadline_after(clock, ELECTION_POLL_INTERVAL)));
     }

@@ -25,8 +25,9 @@ struct Node : NodeParts {
           read_ahead{2 * options.groups.bytes_max} {}
 
     const Catalog& catalog() const { return metadata.catalog(); }
-    // Nothing while none is known, or if it has no Kafka listener.
+    // Nothing while none is known, or if it has no Kafka listener. A node names itself only while it holds the lease.
     std::optional<NodeId> leader() const {
+        if (replica.office_held() && !replica.check_lease().ok()) return std::nullopt;
         const std::optional<NodeId> known =
             gate.serving() != nullptr ? config.node_id : replica.status().leader;
         return known && brokers.live().contains(*known) ? known : std::nullopt;

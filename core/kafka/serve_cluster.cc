@@ -191,6 +191,8 @@ FindCoordinatorResponse serve(Call& call, const FindCoordinatorRequest& request)
         needs_leader = needs_leader || response.coordinators.back().status.ok();
     }
     if (needs_leader && !call.node.leader()) (void)call.node.controller.catch_up(call.fiber);
+    if (call.node.replica.is_cut_off())
+        call.close_reason = "this node is cut off from the other nodes";
     const std::optional<BrokerAddress> leader = call.leader();
     for (FindCoordinatorResponse::Found& found : response.coordinators) {
         if (!found.status.ok()) continue;

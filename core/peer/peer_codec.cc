@@ -266,6 +266,11 @@ void fields(V& v, Of<V, Heartbeat>& m) {
     v.value("sent_at", m.sent_at);
     v.value("is_in_office", m.is_in_office);
     v.value("metadata_commit_seq", m.metadata_commit_seq);
+    v.tail(m.report, [&v](Of<V, LeaderReport>& report) {
+        v.value("is_fully_replicated", report.is_fully_replicated);
+        v.value("probe_bytes", report.probe_bytes);
+        v.check("probe_bytes", report.probe_bytes <= PROBE_BYTES_MAX, "too many");
+    });
 }
 template <class V>
 void fields(V& v, Of<V, HeartbeatOk>& m) {
@@ -278,6 +283,13 @@ void fields(V& v, Of<V, HeartbeatOk>& m) {
         v.value("disk.sync_ms", disk.sync_ms);
     });
     if (m.disk) v.tail(m.needs_repair, [&v](Of<V, bool>& flag) { v.value("needs_repair", flag); });
+    if (!m.disk || !m.needs_repair) return;
+    v.tail(m.report, [&v](Of<V, FollowerReport>& report) {
+        v.value("received_bytes", report.received_bytes);
+        v.value("probe_bytes", report.probe_bytes);
+        v.value("probe_ms", report.probe_ms);
+        v.one_of("resignation", report.resignation, Resignation::SLOW_LINK);
+    });
 }
 template <class V>
 void fields(V& v, Of<V, Release>& m) {
@@ -488,6 +500,15 @@ void fields(V& v, Of<V, SnapshotReply>& m) {
     v.value("total_bytes", m.total_bytes);
     v.bytes("bytes", m.bytes);
 }
+template <class V>
+void fields(V& v, Of<V, Probe>& m) {
+    v.value("sent_at", m.sent_at);
+    v.bytes("padding", m.padding);
+}
+template <class V>
+void fields(V& v, Of<V, ProbeReply>& m) {
+    v.value("sent_at", m.sent_at);
+}
 
 // Fills in length, op and checksum of a frame whose payload is head behind PEER_HEAD_BYTES, then parts.
 void seal(Op op, ByteVector& head, std::span<const ByteSpan> parts) {
@@ -583,6 +604,10 @@ std::string_view op_name(Op op) {
             return "SNAPSHOT";
         case Op::SNAPSHOT_REPLY:
             return "SNAPSHOT_REPLY";
+        case Op::PROBE:
+            return "PROBE";
+        case Op::PROBE_REPLY:
+            return "PROBE_REPLY";
     }
     return "?";
 }
@@ -640,6 +665,8 @@ MORTAR_PEER_MESSAGE(EpochEnd);
 MORTAR_PEER_MESSAGE(EpochEndReply);
 MORTAR_PEER_MESSAGE(Snapshot);
 MORTAR_PEER_MESSAGE(SnapshotReply);
+MORTAR_PEER_MESSAGE(Probe);
+MORTAR_PEER_MESSAGE(ProbeReply);
 #undef MORTAR_PEER_MESSAGE
 
 Result<Append> decode_append(ByteSpan payload, std::uint16_t version) {

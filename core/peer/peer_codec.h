@@ -90,6 +90,10 @@ template <>
 inline constexpr Op OP_OF<Snapshot> = Op::SNAPSHOT;
 template <>
 inline constexpr Op OP_OF<SnapshotReply> = Op::SNAPSHOT_REPLY;
+template <>
+inline constexpr Op OP_OF<Probe> = Op::PROBE;
+template <>
+inline constexpr Op OP_OF<ProbeReply> = Op::PROBE_REPLY;
 
 bool is_known_op(std::uint8_t op);
 std::string_view op_name(Op op);

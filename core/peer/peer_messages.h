@@ -32,7 +32,7 @@ namespace mortar::peer {
 
 inline constexpr std::uint32_t PEER_FRAME_LEN_MAX = 20u << 20;
 inline constexpr std::uint16_t PEER_VERSION_MIN = 1;
-inline constexpr std::uint16_t PEER_VERSION_MAX = 6;
+inline constexpr std::uint16_t PEER_VERSION_MAX = 7;
 // A node that speaks this or a later version can store format 2.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_2 = 3;
 // From this version on, STAMPS and SETTINGS are sent.
@@ -53,6 +53,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 inline constexpr std::uint16_t PEER_VERSION_OF_OFFLINE_LOGS = 6;
 // A node that speaks this or a later version can store format 4.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_4 = 6;
+// From this version on, heartbeats carry a LeaderReport and a FollowerReport, and PROBE is sent.
+inline constexpr std::uint16_t PEER_VERSION_OF_PROBES = 7;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {
@@ -98,6 +100,8 @@ enum class Op : std::uint8_t {
     EPOCH_END_REPLY = 38,
     SNAPSHOT = 39,
     SNAPSHOT_REPLY = 40,
+    PROBE = 41,
+    PROBE_REPLY = 42,
 };
 
 // --- handshake
@@ -180,17 +184,35 @@ struct Terms {
 };
 
 // --- lane CONTROL
+inline constexpr std::uint32_t PROBE_BYTES_MAX = 8u << 20;
+struct LeaderReport {
+    // Every node responds, is in sync and has intact replicas, so any one of them may be stopped.
+    bool is_fully_replicated = false;
+    // Unless 0, the follower sends a PROBE with so much padding to the other follower.
+    std::uint32_t probe_bytes = 0;
+};
 // By the leader, every heartbeat interval. sent_at: its own clock, comes back unread.
 struct Heartbeat {
     LeaderEpoch leader_epoch;
     MonoTime sent_at;
     bool is_in_office = false;  // a majority is installed: clients may be sent to it
     Sequence metadata_commit_seq;
+    std::optional<LeaderReport> report = {};  // v7
 };
 struct DiskReport {
     bool is_full = false;     // it would refuse PUBs
     bool is_failing = false;  // a write or sync failed a moment ago
     std::uint32_t sync_ms = 0;
+};
+// Why a node has recently given up its leadership, if leader_priority must not undo that.
+enum class Resignation : std::uint8_t { NONE = 0, REQUESTED = 1, SLOW_LINK = 2 };
+struct FollowerReport {
+    // From the leader on lane BULK, in both directions. It starts again with each connection.
+    std::uint64_t received_bytes = 0;
+    // The padding and the round trip of a PROBE that has just been answered; otherwise 0.
+    std::uint32_t probe_bytes = 0;
+    std::uint32_t probe_ms = 0;
+    Resignation resignation = Resignation::NONE;
 };
 struct HeartbeatOk {
     LeaderEpoch leader_epoch;  // of the heartbeat
@@ -199,6 +221,7 @@ struct HeartbeatOk {
     std::optional<DiskReport> disk = {};  // v3
     // v5, only after disk: its vote would report a replica that is not intact.
     std::optional<bool> needs_repair = {};
+    std::optional<FollowerReport> report = {};  // v7, only after needs_repair
 };
 // The leader hands over: promises not to vote are void for its epoch; successor may stand at once.
 struct Release {
@@ -361,6 +384,14 @@ struct SnapshotReply {
     Sequence through;
     std::uint64_t total_bytes = 0;
     ByteSpan bytes;
+};
+// v7: measures a link. The receiver responds as soon as it has read the frame, and echoes sent_at.
+struct Probe {
+    MonoTime sent_at;
+    ByteSpan padding;
+};
+struct ProbeReply {
+    MonoTime sent_at;
 };
 
 }  // namespace mortar::peer

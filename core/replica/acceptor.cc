@@ -12,7 +12,7 @@ Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& st
                    ReplicatedLogs& logs, CatchUp& catch_up, Election& election,
                    FollowerSide& follower, EpochTracker& epochs, LeaderTracker& tracker,
                    ElectionScheduler& elections, NodeSignal& signal, Leadership& leadership,
-                   const Lineage& lineage, std::function<bool()> needs_repair)
+                   const Lineage& lineage, LinkProber& prober, std::function<bool()> needs_repair)
     : clock_(clock),
       options_(options),
       store_(store),
@@ -26,6 +26,7 @@ Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& st
       signal_(signal),
       leadership_(leadership),
       lineage_(lineage),
+      prober_(prober),
       needs_repair_(std::move(needs_repair)) {}
 
 bool Acceptor::may_vote() const {
@@ -144,8 +145,9 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
                                     const peer::Heartbeat& heartbeat) {
     const NodeId leader = channel.peer();
     if (!epochs_.observe_from(leader, peer::Op::HEARTBEAT, heartbeat.leader_epoch)) return {};
-    const KnownLeader heard{leader, heartbeat.leader_epoch, heartbeat.is_in_office,
-                            heartbeat.metadata_commit_seq};
+    KnownLeader heard{leader, heartbeat.leader_epoch, heartbeat.is_in_office,
+                      heartbeat.metadata_commit_seq};
+    if (heartbeat.report) heard.is_fully_replicated = heartbeat.report->is_fully_replicated;
     // A blank node grants no lease: it may have forgotten a conflicting promise.
     if (store_.is_blank()) {
         tracker_.set(heard);
@@ -175,6 +177,10 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
         response.disk = options_.disk();
     if (channel.version() >= peer::PEER_VERSION_OF_REPAIR_STATE)
         response.needs_repair = needs_repair_();
+    if (heartbeat.report) {
+        response.report = prober_.on_heartbeat(leader, *heartbeat.report);
+        response.report->resignation = elections_.resignation();
+    }
     channel.send_message(response);
     if (follower_.follows(heartbeat.leader_epoch))
         logs_.find(METADATA_LOG)->advance_commit(heartbeat.metadata_commit_seq);

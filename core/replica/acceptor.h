@@ -19,6 +19,7 @@
 #include "core/replica/follower.h"
 #include "core/replica/leader_tracker.h"
 #include "core/replica/leadership.h"
+#include "core/replica/link_prober.h"
 #include "core/replica/node_signal.h"
 
 namespace mortar {
@@ -28,7 +29,8 @@ class Acceptor {
     Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& store, ReplicatedLogs& logs,
              CatchUp& catch_up, Election& election, FollowerSide& follower, EpochTracker& epochs,
              LeaderTracker& tracker, ElectionScheduler& elections, NodeSignal& signal,
-             Leadership& leadership, const Lineage& lineage, std::function<bool()> needs_repair);
+             Leadership& leadership, const Lineage& lineage, LinkProber& prober,
+             std::function<bool()> needs_repair);
 
     // No lease is in force: neither one that this node granted nor its own.
     bool may_vote() const;
@@ -74,6 +76,7 @@ class Acceptor {
     NodeSignal& signal_;
     Leadership& leadership_;
     const Lineage& lineage_;
+    LinkProber& prober_;
     std::function<bool()> needs_repair_;
     std::optional<RefusedPreVote> refused_pre_vote_;  // the latest, while its channel is up
     std::size_t voting_count_ = 0;

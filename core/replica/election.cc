@@ -337,6 +337,7 @@ Choice Election::choose() const {
     if (options_.forks != nullptr && options_.forks->have_forked(promises_))
         return refuse("the histories of the voters have forked");
     Choice choice = choose_copies(promises, options_.nodes, options_.self);
+    if (last_term_) resolve_by_last_term(choice, promises, options_.self, *last_term_);
     std::set<PartitionKey> unusable;
     for (const LogObstacle& obstacle : choice.obstacles) {
         if (const ReplicatedLog* log = logs_.find(obstacle.log);

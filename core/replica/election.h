@@ -30,6 +30,7 @@
 #include "core/replica/choice.h"
 #include "core/replica/flow_limits.h"
 #include "core/replica/fork_guard.h"
+#include "core/replica/last_term.h"
 #include "core/replica/lineage.h"
 #include "core/replica/promise.h"
 
@@ -114,6 +115,9 @@ class Election {
                             const std::function<bool()>& may_vote,
                             const std::function<void()>& on_majority);
 
+    // This node has led that term, and has stepped down.
+    void set_last_term(LastTerm term) { last_term_ = std::move(term); }
+
     // In run, until the votes are in.
     bool is_gathering() const { return is_gathering_; }
 
@@ -169,6 +173,7 @@ class Election {
     MonoTime may_stand_closed_at_{};  // with a log that stays closed
     MonoTime give_up_at_ = NEVER;     // fetching
     std::optional<NodeId> successor_;
+    std::optional<LastTerm> last_term_;
     MonoTime may_give_way_at_{};
     Event changed_;
 };

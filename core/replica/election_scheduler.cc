@@ -21,9 +21,10 @@ MonoTime ElectionScheduler::due_at(MonoTime lease_expires_at, Duration jitter) c
     if (options_.is_single()) return not_before_;
     const MonoTime free_at = std::max({lease_expires_at, not_before_, unclean_until_});
     auto rank = static_cast<std::int64_t>(options_.rank_of(options_.self));
-    // A node with a bad disk stands after all others.
+    // A node with a bad disk, or that has resigned, stands after all others.
     const peer::DiskReport disk = options_.disk ? options_.disk() : peer::DiskReport{};
-    if (disk.is_full || disk.is_failing || disk.sync_ms >= SLOW_SYNC_MS)
+    if (disk.is_full || disk.is_failing || disk.sync_ms >= SLOW_SYNC_MS ||
+        resignation() != peer::Resignation::NONE)
         rank += static_cast<std::int64_t>(options_.nodes.size()) + 1;
     return free_at + ELECTION_DELAY_PER_RANK * rank + jitter;
 }
@@ -70,6 +71,15 @@ void ElectionScheduler::end_unclean_backoff() {
 void ElectionScheduler::on_leader_found() {
     last_error_.reset();
     end_unclean_backoff();
+}
+
+void ElectionScheduler::on_resigned(peer::Resignation reason) {
+    resignation_ = reason;
+    resigned_until_ = env_.clock.now() + RESIGNATION_TIME;
+}
+
+peer::Resignation ElectionScheduler::resignation() const {
+    return env_.clock.now() < resigned_until_ ? resignation_ : peer::Resignation::NONE;
 }
 
 void ElectionScheduler::report_error(std::string_view event, const Error& error,

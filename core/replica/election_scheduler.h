@@ -24,6 +24,9 @@ inline constexpr Duration UNCLEAN_BACKOFF_MAX = seconds(5);
 inline constexpr Duration TROUBLE_REPEAT = seconds(10);
 inline constexpr Duration TROUBLE_SPACING = seconds(1);
 
+// For this long after a leader has given way on request or because of its link, leader_priority does not bring it back.
+inline constexpr Duration RESIGNATION_TIME = seconds(600);
+
 class ElectionScheduler {
   public:
     ElectionScheduler(Env& env, const ReplicaOptions& options);
@@ -48,6 +51,10 @@ class ElectionScheduler {
     // This node was elected, or hears a leader that serves.
     void on_leader_found();
 
+    // While it lasts, this node stands after the others and reports it to the leader. NONE ends it.
+    void on_resigned(peer::Resignation reason);
+    peer::Resignation resignation() const;
+
     const std::optional<Error>& last_error() const { return last_error_; }
     void set_error(const Error& error) { last_error_ = error; }
     // Also logs it, at a limited rate.
@@ -61,6 +68,8 @@ class ElectionScheduler {
     Rng rng_;
     bool is_due_at_once_ = false;
     MonoTime not_before_{};
+    peer::Resignation resignation_ = peer::Resignation::NONE;
+    MonoTime resigned_until_{};
     std::string unclean_reason_;  // empty if something has changed since
     Duration unclean_backoff_{};
     MonoTime unclean_until_{};

@@ -23,6 +23,7 @@ void FollowerSide::begin(LeaderEpoch leader_epoch, peer::PeerChannel& channel,
     aside_ = std::move(aside);
     leader_epoch_ = leader_epoch;
     channel_ = &channel;
+    lag_.begin(clock_.now());
     for (const PartitionKey key : logs_.keys())
         to_confirm_.insert(to_confirm_.end(), key);
     work_.notify_all();
@@ -109,6 +110,7 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
     } else if (is_behind) {
         tell_gap(section.log, log->end());
     }
+    lag_.on_section(section.log, log->end().last, section.commit_seq, clock_);
     log->advance_commit(section.commit_seq);
     return {};
 }
@@ -132,6 +134,7 @@ void FollowerSide::on_flushed(ReplicatedLog& log) {
 void FollowerSide::on_available(ReplicatedLog& log) {
     if (channel_ == nullptr) return;
     missing_.erase(log.key());
+    lag_.forget(log.key());  // it may have grown by a repair
     if (!takes(log)) return tell_gap(log.key(), peer::TAKES_NOTHING);
     gap_told_.erase(log.key());
     tell_gap(log.key(), log.end());

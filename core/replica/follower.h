@@ -21,6 +21,7 @@
 #include "core/fiber/event.h"
 #include "core/fiber/group.h"
 #include "core/peer/peer_channel.h"
+#include "core/replica/commit_lag.h"
 #include "core/replica/replicated_log.h"
 #include "core/replica/space_budget.h"
 
@@ -51,6 +52,9 @@ class FollowerSide {
     void end();
     bool follows(LeaderEpoch leader_epoch) const { return leader_epoch_ == leader_epoch; }
     void on_channel_down(const peer::PeerChannel& channel);
+    // Only while it follows.
+    const CommitLag& lag() const { return lag_; }
+    void on_retired(PartitionKey key) { lag_.forget(key); }
 
     Result<void> on_append(const peer::PeerChannel& channel, const peer::Append& append);
     void on_flushed(ReplicatedLog& log);
@@ -76,6 +80,7 @@ class FollowerSide {
     std::set<PartitionKey> without_space_;
     std::set<PartitionKey> missing_;  // whose records were dropped
     MonoTime refuse_missing_at_ = NEVER;
+    CommitLag lag_;
     Event work_;
     Group fibers_;
 };

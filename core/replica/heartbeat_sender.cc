@@ -35,14 +35,6 @@ void HeartbeatSender::run(Fiber& fiber, const std::function<bool()>& is_stuck) {
     }
 }
 
-template <class Message>
-void HeartbeatSender::broadcast(const Message& message) {
-    for (const NodeId node : followers_) {
-        if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL))
-            channel->send_message(message);
-    }
-}
-
 void HeartbeatSender::send() {
     if (followers_.empty() || lease_.is_released()) return;
     peer::Heartbeat heartbeat;
@@ -50,7 +42,15 @@ void HeartbeatSender::send() {
     heartbeat.sent_at = lease_.on_sending(env_.clock.now());
     heartbeat.is_in_office = listener_ != nullptr && listener_->is_serving();
     heartbeat.metadata_commit_seq = logs_.find(METADATA_LOG)->commit_seq();
-    broadcast(heartbeat);
+    const peer::LeaderReport report =
+        listener_ == nullptr ? peer::LeaderReport{} : listener_->take_report();
+    for (const NodeId node : followers_) {
+        peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL);
+        if (channel == nullptr) continue;
+        heartbeat.report.reset();
+        if (channel->version() >= peer::PEER_VERSION_OF_PROBES) heartbeat.report = report;
+        channel->send_message(heartbeat);
+    }
 }
 
 void HeartbeatSender::on_response(NodeId node, const peer::HeartbeatOk& response) {
@@ -63,7 +63,10 @@ void HeartbeatSender::release(std::optional<NodeId> successor) {
     peer::Release message;
     message.leader_epoch = leader_epoch_;
     if (successor) message.successor = *successor;
-    broadcast(message);
+    for (const NodeId node : followers_) {
+        if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL))
+            channel->send_message(message);
+    }
 }
 
 }  // namespace mortar

@@ -24,6 +24,8 @@ class HeartbeatSender {
         virtual ~Listener() = default;
         // Heartbeats tell the followers whether clients may be sent here.
         virtual bool is_serving() const = 0;
+        // For the heartbeat that is about to be sent.
+        virtual peer::LeaderReport take_report() = 0;
         // After each periodic heartbeat.
         virtual void on_tick() = 0;
     };
@@ -48,8 +50,6 @@ class HeartbeatSender {
 
   private:
     void run(Fiber& fiber, const std::function<bool()>& is_stuck);
-    template <class Message>
-    void broadcast(const Message& message);
 
     Env& env_;
     peer::PeerRoster* peers_;

@@ -16,10 +16,21 @@ Error quorum_lost() {
 
 }  // namespace
 
+Error no_follower_error() {
+    return make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
+                      "no follower can confirm: start or repair one, then retry");
+}
+
+Error lease_expired_error() {
+    return make_error(ErrorCode::LEASE_EXPIRED,
+                      "no majority of nodes answers this leader: find the leader again");
+}
+
 LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                        peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                        ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-                       ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats)
+                       ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats,
+                       std::function<bool()> needs_repair)
     : env_(env),
       options_(options),
       logs_(logs),
@@ -29,12 +40,15 @@ LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& 
       elections_(elections),
       tracker_(tracker),
       signal_(signal),
+      needs_repair_(std::move(needs_repair)),
       won_(std::move(won)),
       heartbeats_(std::move(heartbeats)),
       replication_(env, peers, logs,
                    Term{won_.leader_epoch, options.other_nodes(), won_.base, options.flow},
                    [this](NodeId node) { send_install(node); }),
-      stalls_(env.clock, logs, replication_) {
+      stalls_(env.clock, logs, replication_),
+      slow_link_(peers, std::max(options.flow.fetch_bytes / 16, 1U), env.clock.now()),
+      succession_(env.clock, options, replication_, disks_) {
     MORTAR_ASSERT(heartbeats_ != nullptr);
     heartbeats_->set_listener(*this);
 }
@@ -143,14 +157,17 @@ Result<void> LeaderRole::serve(Fiber& fiber) {
             force_election();
         } else if (request == Request::RESIGN) {
             MORTAR_TRY(resign(fiber));
+        } else if (request == Request::LEAVE_SLOW_LINK) {
+            MORTAR_TRY(leave_slow_link(fiber));
         } else if (request == Request::HAND_OVER) {
-            if (const auto successor = preferred_successor())
+            if (const auto successor = succession_.preferred_successor())
                 MORTAR_TRY(hand_over(fiber, successor));
         } else {
             MORTAR_TRY(signal_.wait(fiber));
         }
     }
-    if (is_serving() && !options_.is_single()) return hand_over(fiber, best_successor());
+    if (is_serving() && !options_.is_single())
+        return hand_over(fiber, succession_.best_successor());
     return {};
 }
 
@@ -160,6 +177,8 @@ Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor
     const std::string_view trouble = disks_.trouble_of(options_.self);
     MORTAR_SOMETIMES(!trouble.empty(), "node: hands over because of its disk");
     if (!trouble.empty()) env_.log.warn("leader_disk_unwell", {{"disk", std::string(trouble)}});
+    if (successor && successor == transferred_to_)
+        elections_.on_resigned(peer::Resignation::REQUESTED);
     enter(Phase::DRAINING);
     tracker_.forget();
     tracker_.expect_election();
@@ -188,14 +207,49 @@ Result<void> LeaderRole::resign(Fiber& fiber) {
     return hand_over(fiber, std::nullopt);
 }
 
+// What is queued for the followers would take long to arrive, so this node does not wait for it, and does not vote either. The
+// clients send those records again.
+Result<void> LeaderRole::leave_slow_link(Fiber& fiber) {
+    MORTAR_SOMETIMES(true, "node: resigns because its link is slow");
+    env_.log.warn("leader_link_slow",
+                  {{"bytes_per_second", std::to_string(slow_link_.bytes_per_second())},
+                   {"reason", "the link between the followers is much faster"}});
+    elections_.on_resigned(peer::Resignation::SLOW_LINK);
+    tracker_.lease().abstain_until(env_.clock.now() + RESIGNED_WAIT);
+    for (const NodeId node : replication_.term().followers) {
+        if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK)) channel->close();
+    }
+    return hand_over(fiber, std::nullopt);
+}
+
 void LeaderRole::request_election() {
     request_ = Request::NEW_ELECTION;
     signal_.notify();
 }
 
-// It happens as soon as that follower is in sync.
-void LeaderRole::request_hand_over(NodeId successor) {
-    requested_successor_ = successor;
+Result<NodeId> LeaderRole::request_transfer(std::optional<NodeId> successor) {
+    if (!successor) successor = succession_.best_successor();
+    if (!successor) {
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          "no follower is in sync, so none can take over: try again when one is");
+    }
+    const std::vector<FollowerStatus> all = followers();
+    const auto follower = std::ranges::find(all, *successor, &FollowerStatus::node_id);
+    const std::string name = "node " + std::to_string(successor->value);
+    if (follower == all.end())
+        return make_error(ErrorCode::OUT_OF_RANGE, "the cluster has no " + name);
+    if (const std::string_view weakness = weakness_of(*follower); !weakness.empty()) {
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          name + " cannot take over, because it " + std::string(weakness));
+    }
+    // It would hand over again a second later.
+    if (const std::string_view trouble = disks_.trouble_of(*successor); !trouble.empty()) {
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          name + " cannot take over, because its disk is " + std::string(trouble));
+    }
+    transferred_to_ = successor;
+    succession_.request(*successor);
+    return *successor;
 }
 
 // A corrupt record that no follower has received cannot be repaired. It is not committed, so an election removes it.
@@ -242,17 +296,19 @@ void LeaderRole::close(Fiber& fiber) {
     signal_.notify();
 }
 
-// --- choosing a successor
+// --- watching the lease, the disks and the links
 
 void LeaderRole::on_tick() {
     replication_.on_tick();
-    if (options_.disk) on_disk_report(options_.self, options_.disk());
+    if (options_.disk) disks_.on_report(options_.self, options_.disk(), env_.clock.now());
     report_follower_space();
-    if (is_serving() && preferred_successor().has_value()) {
+    if (is_serving() && succession_.preferred_successor().has_value()) {
         request_ = std::max(request_, Request::HAND_OVER);
         signal_.notify();
     }
     watch_links();
+    watch_link_speed();
+    watch_lease();
 }
 
 void LeaderRole::report_follower_space() {
@@ -278,50 +334,67 @@ void LeaderRole::watch_links() {
     signal_.notify();
 }
 
-template <class Filter>
-std::optional<NodeId> LeaderRole::best_in_sync(Filter is_eligible) const {
-    std::optional<NodeId> best;
-    for (const FollowerStatus& follower : followers()) {
-        if (!follower.is_installed || !follower.is_in_sync || !is_eligible(follower)) continue;
-        if (!best || options_.rank_of(follower.node_id) < options_.rank_of(*best))
-            best = follower.node_id;
-    }
-    return best;
+// The other nodes may have elected a leader by now, and clients must be free to look for it.
+void LeaderRole::watch_lease() {
+    if (!is_serving()) return;
+    lapsed_count_ = holds_lease() ? 0 : lapsed_count_ + 1;
+    if (!has_lost_majority()) return;
+    MORTAR_SOMETIMES(true, "node: steps down because its lease has lapsed");
+    enter(Phase::DRAINING);
+    heartbeats_->release(std::nullopt);  // they may still hear this node
+    step_down("no majority of nodes answers, and the lease has lapsed");
 }
 
-std::optional<NodeId> LeaderRole::best_successor() const {
-    const std::optional<NodeId> well = best_in_sync(
-        [this](const FollowerStatus& each) { return disks_.trouble_of(each.node_id).empty(); });
-    return well ? well : best_in_sync([](const FollowerStatus&) { return true; });
-}
-
-// A follower with a good disk if this node's is bad. Otherwise one that has priority over this node, and has been in sync and
-// well for long enough.
-std::optional<NodeId> LeaderRole::preferred_successor() const {
+void LeaderRole::watch_link_speed() {
+    if (!is_serving()) return;
     const MonoTime now = env_.clock.now();
-    if (const std::optional<NodeId> requested =
-            best_in_sync([this](const FollowerStatus& follower) {
-                return follower.node_id == requested_successor_;
-            }))
-        return requested;
-    if (disks_.has_been_unwell_for(options_.self, BAD_DISK_WAIT, now)) {
-        return best_in_sync([&](const FollowerStatus& follower) {
-            return disks_.has_been_well_for(follower.node_id, BAD_DISK_WAIT, now);
-        });
+    const std::vector<FollowerStatus> all = followers();
+    slow_link_.on_tick(all, now);
+    // The congestion has followed the leadership, so it comes from the load, and would follow it again.
+    if (slow_link_.was_congested_early() &&
+        succession_.has_resigned_follower(peer::Resignation::SLOW_LINK))
+        return;
+    // The followers must be able to elect one of themselves, and to commit every log without this node.
+    if (std::ranges::any_of(all, [this](const FollowerStatus& each) {
+            return each.needs_repair || !disks_.trouble_of(each.node_id).empty();
+        }))
+        return;
+    if (std::ranges::none_of(all, [&](const FollowerStatus& each) {
+            return slow_link_.is_faster(each.node_id, now);
+        }))
+        return;
+    request_ = std::max(request_, Request::LEAVE_SLOW_LINK);
+    signal_.notify();
+}
+
+peer::LeaderReport LeaderRole::take_report() {
+    return {is_serving() && !needs_repair_() && find_weak_follower().empty(),
+            slow_link_.take_probe_request()};
+}
+
+// Empty if it has none.
+std::string_view LeaderRole::weakness_of(const FollowerStatus& follower) const {
+    const auto answered = answered_at_.find(follower.node_id);
+    if (!follower.is_connected) return "is not connected to the leader";
+    if (answered == answered_at_.end() || env_.clock.now() >= answered->second + LEASE)
+        return "does not answer the leader";
+    if (!follower.is_installed || !follower.is_in_sync) return "is catching up";
+    return follower.needs_repair ? "needs repair" : "";
+}
+
+std::string LeaderRole::find_weak_follower() const {
+    for (const FollowerStatus& follower : followers()) {
+        if (const std::string_view weakness = weakness_of(follower); !weakness.empty())
+            return "node " + std::to_string(follower.node_id.value) + " " + std::string(weakness);
     }
-    const auto is_preferred = [&](const FollowerStatus& follower) {
-        // With another list it might hand leadership back.
-        if (options_.shares_priority && !options_.shares_priority(follower.node_id)) return false;
-        return disks_.trouble_of(follower.node_id).empty() &&
-               options_.rank_of(follower.node_id) < options_.rank_of(options_.self);
-    };
-    // Only the best one, or the second would lead until the first had waited once more.
-    const std::optional<NodeId> best = best_in_sync(is_preferred);
-    return best_in_sync([&](const FollowerStatus& follower) {
-        return follower.node_id == best &&
-               disks_.has_been_well_for(follower.node_id, PREFERRED_LEADER_WAIT, now) &&
-               now >= follower.in_sync_since + PREFERRED_LEADER_WAIT;
-    });
+    return {};
+}
+
+LastTerm LeaderRole::last_term() const {
+    LastTerm term{leader_epoch(), {}};
+    for (const PartitionKey key : logs_.keys())
+        term.ends.emplace_hint(term.ends.end(), key, replication_.appended_through(key));
+    return term;
 }
 
 // --- client requests
@@ -333,15 +406,11 @@ bool LeaderRole::holds_lease() const {
 Result<void> LeaderRole::check_lease() const {
     MORTAR_ASSERT(is_serving());
     if (holds_lease()) return {};
-    return make_error(ErrorCode::LEASE_EXPIRED,
-                      "no majority of nodes answers this leader: find the leader again");
+    return lease_expired_error();
 }
 
 Result<void> LeaderRole::check_publish() const {
-    if (!replication_.is_majority_installed()) {
-        return make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
-                          "no follower can confirm: start or repair one, then retry");
-    }
+    if (!replication_.is_majority_installed()) return no_follower_error();
     return check_lease();
 }
 
@@ -399,7 +468,18 @@ void LeaderRole::send_install(NodeId node) {
 
 void LeaderRole::on_channel_down(NodeId node) {
     links_.on_lost(node);
+    slow_link_.on_channel_down(node);
     replication_.on_channel_down(node);
+}
+
+void LeaderRole::on_heartbeat_ok(NodeId node, const peer::HeartbeatOk& response) {
+    const MonoTime now = env_.clock.now();
+    answered_at_[node] = now;
+    if (response.disk) disks_.on_report(node, *response.disk, now);
+    replication_.on_repair_state(node, response.needs_repair.value_or(false));
+    const peer::FollowerReport report = response.report.value_or(peer::FollowerReport{});
+    slow_link_.on_report(node, report, now);
+    succession_.on_report(node, report.resignation);
 }
 
 void LeaderRole::on_installed(NodeId node, const peer::Installed& installed) {

@@ -8,6 +8,8 @@
 //            released its lease. Nothing is appended before a majority is installed.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -17,22 +19,24 @@
 #include "core/replica/election.h"
 #include "core/replica/election_scheduler.h"
 #include "core/replica/heartbeat_sender.h"
+#include "core/replica/last_term.h"
 #include "core/replica/leader.h"
 #include "core/replica/leader_tracker.h"
 #include "core/replica/leadership.h"
 #include "core/replica/link_watch.h"
 #include "core/replica/node_signal.h"
+#include "core/replica/slow_link_watch.h"
 #include "core/replica/stall_detector.h"
+#include "core/replica/succession.h"
 
 namespace mortar {
 
-// A preferred leader that has returned takes over after it has been in sync for this long.
-inline constexpr Duration PREFERRED_LEADER_WAIT = seconds(30);
-// A leader hands over after its disk has been unwell for this long.
-inline constexpr Duration BAD_DISK_WAIT = seconds(1);
 inline constexpr Duration HAND_OVER_TIMEOUT = milliseconds(500);
 // A leader that resigns neither votes nor stands for this long, so that the other two nodes elect one of themselves.
 inline constexpr Duration RESIGNED_WAIT = seconds(3);
+// A leader steps down once so many heartbeats in a row have found its lease lapsed. They are counted instead of timed, so that a
+// leader whose whole machine was paused first gets the chance to renew it.
+inline constexpr int LAPSED_HEARTBEATS_MAX = 4;
 // A new leader gives up if no majority responds to its heartbeats for this long.
 inline constexpr Duration INSTALL_PATIENCE = seconds(2);
 
@@ -41,7 +45,8 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-               ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats);
+               ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats,
+               std::function<bool()> needs_repair);
 
     // Sends INSTALL to the followers.
     void start();
@@ -58,7 +63,10 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     bool holds_lease() const override;
     void step_down(std::string reason) override;
     void request_election();
-    void request_hand_over(NodeId successor);
+    // It happens as soon as that follower is in sync.
+    void request_hand_over(NodeId successor) { succession_.request(successor); }
+    // ReplicaNode::request_transfer describes it.
+    Result<NodeId> request_transfer(std::optional<NodeId> successor);
     void on_repair_failed(PartitionKey key);
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
@@ -69,6 +77,11 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     Sequence appended_through(PartitionKey key) const { return replication_.appended_through(key); }
     const std::vector<PartitionKey>& offline_logs() const { return won_.offline; }
     HeartbeatSender& heartbeats() const { return *heartbeats_; }
+    // Why stopping a node now could leave a log without a majority. Empty if it could not.
+    std::string find_weak_follower() const;
+    // What this leader has put into its logs. Complete once it has stepped down.
+    LastTerm last_term() const;
+    bool has_lost_majority() const { return lapsed_count_ >= LAPSED_HEARTBEATS_MAX; }
 
     // Only while serving. ReplicaNode's functions of the same names describe them.
     Result<void> check_lease() const;
@@ -87,11 +100,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void on_flushed_by(NodeId node, const peer::Flushed& flushed);
     void on_log_gap(NodeId node, const peer::LogGap& gap);
     void on_refused(NodeId node, const peer::Refused& refused);
-    void on_repair_state(NodeId node, bool needs_repair) {
-        replication_.on_repair_state(node, needs_repair);
-    }
-    void on_disk_report(NodeId node, const peer::DiskReport& report) {
-        disks_.on_report(node, report, env_.clock.now());
+    void on_heartbeat_ok(NodeId node, const peer::HeartbeatOk& response);
+    void on_probe_reply(NodeId node, const peer::ProbeReply& reply) {
+        slow_link_.on_reply(node, reply, env_.clock.now());
     }
 
     // Events of this node's logs.
@@ -110,22 +121,23 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
         CLOSED,      // its fibers have ended
     };
     // What other fibers ask serve to do. A later one overrides an earlier one.
-    enum class Request : std::uint8_t { NONE, HAND_OVER, RESIGN, NEW_ELECTION };
+    enum class Request : std::uint8_t { NONE, HAND_OVER, LEAVE_SLOW_LINK, RESIGN, NEW_ELECTION };
 
     void enter(Phase next);
+    peer::LeaderReport take_report() override;
     void on_tick() override;
     void report_follower_space();
     void watch_links();
+    void watch_lease();
+    void watch_link_speed();
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);
     bool is_connected_to_all() const;
+    std::string_view weakness_of(const FollowerStatus& follower) const;
     void send_install(NodeId node);
-    std::optional<NodeId> best_successor() const;
-    std::optional<NodeId> preferred_successor() const;
-    template <class Filter>
-    std::optional<NodeId> best_in_sync(Filter is_eligible) const;
     Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);
     Result<void> resign(Fiber& fiber);
+    Result<void> leave_slow_link(Fiber& fiber);
     void force_election();
 
     Env& env_;
@@ -137,6 +149,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     ElectionScheduler& elections_;
     LeaderTracker& tracker_;
     NodeSignal& signal_;
+    std::function<bool()> needs_repair_;  // of this node
 
     ElectionWon won_;
     std::unique_ptr<HeartbeatSender> heartbeats_;
@@ -144,9 +157,17 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     StallDetector stalls_;
     DiskRanking disks_;
     LinkWatch links_;
+    SlowLinkWatch slow_link_;
+    Succession succession_;
+    std::map<NodeId, MonoTime> answered_at_;  // when each follower last responded to a heartbeat
+    int lapsed_count_ = 0;
     Phase phase_ = Phase::INSTALLING;
     Request request_ = Request::NONE;
-    std::optional<NodeId> requested_successor_;
+    std::optional<NodeId> transferred_to_;  // by an operator
 };
+
+// What a publisher is told while no follower is installed, and anybody once the lease has lapsed.
+Error no_follower_error();
+Error lease_expired_error();
 
 }  // namespace mortar

@@ -11,6 +11,8 @@ namespace mortar {
 namespace {
 
 constexpr std::uint32_t HUNG_SYNC_MS = 5'000;
+// Longer than a follower whose leader has died takes to ask the other follower for its vote.
+constexpr Duration CUT_OFF_SILENCE = milliseconds(1'500);
 
 CareOptions care_options(const ReplicaOptions& options) {
     CareOptions care = options.care;
@@ -52,12 +54,15 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       installer_(env, options_, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
                  repair_, tracker_, reconciling_),
       marks_(env, store, logs, repair_, reconciling_, mark_hooks()),
+      prober_(env.clock, peers, options_.other_nodes()),
       acceptor_(env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_,
-                tracker_, elections_, signal_, *this, lineage_, [this] { return needs_repair(); }),
+                tracker_, elections_, signal_, *this, lineage_, prober_,
+                [this] { return needs_repair(); }),
       reads_(options_.self, store, logs, repair_, *this),
       offline_(std::make_unique<OfflineLogs>(env, options_, store, logs, peers, reconciling_,
                                              [this] { return is_serving() ? leader() : nullptr; })),
-      role_(FollowerRole{elections_.draw_jitter()}) {}
+      role_(FollowerRole{elections_.draw_jitter()}),
+      peer_heard_at_(env.clock.now()) {}
 
 ReplicaNode::~ReplicaNode() = default;
 
@@ -94,9 +99,11 @@ LeaderRole& ReplicaNode::become_leader(ElectionWon won) {
     MORTAR_ASSERT(store_.installed_epoch() == won.leader_epoch);
     std::unique_ptr<HeartbeatSender> sender = std::move(candidate->heartbeats);
     elections_.on_leader_found();
+    elections_.on_resigned(peer::Resignation::NONE);
     repair_.set_excluded({won.offline.begin(), won.offline.end()});
     return role_.emplace<LeaderRole>(env_, options_, logs_, peers_, office_, caretaker_, elections_,
-                                     tracker_, signal_, std::move(won), std::move(sender));
+                                     tracker_, signal_, std::move(won), std::move(sender),
+                                     [this] { return needs_repair(); });
 }
 
 // --- the main fiber
@@ -225,7 +232,9 @@ Result<void> ReplicaNode::lead(Fiber& fiber, LeaderRole& role) {
         has_served_ = true;
         result = role.serve(fiber);
     }
+    has_lost_majority_ = role.has_lost_majority();
     role.close(fiber);
+    if (!is_single()) election_.set_last_term(role.last_term());
     return result;
 }
 
@@ -269,11 +278,24 @@ void ReplicaNode::request_election() {
     if (leader() != nullptr) leader()->request_election();
 }
 
+Result<NodeId> ReplicaNode::request_transfer(std::optional<NodeId> successor) {
+    MORTAR_TRY(check_lease());
+    if (successor == options_.self) return options_.self;
+    if (is_single()) return make_error(ErrorCode::OUT_OF_RANGE, "the cluster has only one node");
+    return leader()->request_transfer(successor);
+}
+
 // --- clients
+
+bool ReplicaNode::is_cut_off() const {
+    return !is_single() && !is_serving() &&
+           (has_lost_majority_ || env_.clock.now() >= peer_heard_at_ + CUT_OFF_SILENCE);
+}
 
 void ReplicaNode::await_leader(Fiber& fiber, MonoTime deadline) {
     // A node that is stopping will not hear of one.
-    while (!signal_.is_stopping() && !is_serving() && !tracker_.reachable(is_serving())) {
+    while (!signal_.is_stopping() && !is_serving() && !tracker_.reachable(is_serving()) &&
+           !has_lost_majority_) {
         const MonoTime until = std::min(deadline, tracker_.expected_by());
         if (until <= env_.clock.now()) return;
         if (signal_.wait(fiber, until).is(ErrorCode::CANCELLED)) return;
@@ -282,6 +304,7 @@ void ReplicaNode::await_leader(Fiber& fiber, MonoTime deadline) {
 
 Result<void> ReplicaNode::check_leading() const {
     if (is_serving()) return {};
+    if (has_lost_majority_) return lease_expired_error();
     const std::optional<KnownLeader> known = tracker_.reachable(is_serving());
     const std::string address = known ? client_address_of(known->node) : "";
     if (!known || address.empty()) {
@@ -298,6 +321,11 @@ Result<void> ReplicaNode::check_lease() const {
 }
 
 Result<void> ReplicaNode::check_publish() const {
+    const auto is_connected = [this](NodeId node) {
+        return peers_->channel(node, peer::Lane::BULK) != nullptr;
+    };
+    if (has_lost_majority_ && std::ranges::none_of(options_.other_nodes(), is_connected))
+        return no_follower_error();
     return is_serving() ? leader()->check_publish() : check_leading();
 }
 
@@ -389,20 +417,35 @@ bool ReplicaNode::reaches_all_peers() const {
     });
 }
 
+std::string ReplicaNode::why_not_ready(const KnownLeader& known) const {
+    if (needs_repair()) return "this node has replicas that are catching up or need repair";
+    if (is_serving()) return leader()->find_weak_follower();
+    const MonoTime now = env_.clock.now();
+    if (!follower_.follows(known.leader_epoch) || follower_.lag().is_behind(now) ||
+        (!known.is_fully_replicated && !follower_.lag().is_known(now)))
+        return "this node is catching up";
+    if (!reaches_all_peers()) return "this node is not connected to every other node";
+    if (!known.is_fully_replicated.value_or(true))
+        return "the leader reports that a node is catching up, needs repair or does not answer";
+    return {};
+}
+
 ReplicaStatus ReplicaNode::status() const {
     ReplicaStatus status;
     status.role = std::holds_alternative<FollowerRole>(role_) ? Role::FOLLOWER : Role::CANDIDATE;
     status.leader_epoch = epochs_.current();
     status.is_blank = store_.is_blank();
     status.needs_repair = needs_repair();
+    status.has_lost_majority = has_lost_majority_;
     status.trouble = installer_.last_error() ? installer_.last_error() : elections_.last_error();
     if (heartbeats() != nullptr) status.lease_until = heartbeats()->lease().held_until();
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;
         status.known_epoch = known->leader_epoch;
         status.leader_address = client_address_of(known->node);
-        const bool is_sound =
-            follower_.follows(known->leader_epoch) && !status.needs_repair && reaches_all_peers();
+        status.not_ready = why_not_ready(*known);
+        const bool is_sound = follower_.follows(known->leader_epoch) && !status.needs_repair &&
+                              reaches_all_peers() && !follower_.lag().is_behind(env_.clock.now());
         if (known->node != options_.self)
             status.quorum_state = is_sound ? QuorumState::HEALTHY : QuorumState::SOFT;
     }
@@ -433,7 +476,9 @@ std::optional<OfficeHeld> ReplicaNode::office_held() const {
 // --- peers
 
 void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
+    peer_heard_at_ = env_.clock.now();
     if (channel.lane() == peer::Lane::BULK) {
+        prober_.on_channel_up(channel);
         if (!channel.is_dialed()) {
             installer_.on_channel_up(channel);
         } else if (leader() != nullptr) {
@@ -449,6 +494,7 @@ void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
     if (channel.lane() == peer::Lane::CONTROL && channel.is_dialed())
         election_.on_voter_lost(channel.peer());
     if (channel.lane() == peer::Lane::BULK) {
+        prober_.on_channel_down(channel);
         if (channel.is_dialed()) {
             requests_->on_channel_down(channel.peer());
             if (leader() != nullptr) leader()->on_channel_down(channel.peer());
@@ -466,6 +512,10 @@ void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
 
 Result<void> ReplicaNode::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
                                    ByteSpan payload) {
+    if (channel.lane() == peer::Lane::CONTROL) {
+        peer_heard_at_ = env_.clock.now();
+        has_lost_majority_ = false;
+    }
     if (channel.is_dialed()) return on_response(channel.peer(), op, payload);
     return channel.lane() == peer::Lane::CONTROL ? on_control_request(fiber, channel, op, payload)
                                                  : on_bulk_request(fiber, channel, op, payload);
@@ -516,6 +566,9 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
             offline_->on_report(channel.peer(), MORTAR_TRY(decode<Offline>(payload)));
             if (!signal_.is_stopping()) offline_->on_offline();
             return {};
+        case Op::PROBE:
+            channel.send_message(ProbeReply{MORTAR_TRY(decode<Probe>(payload)).sent_at});
+            return {};
         case Op::FETCH:
             return reads_.on_fetch(fiber, channel, MORTAR_TRY(decode<Fetch>(payload)));
         case Op::EPOCH_END:
@@ -549,10 +602,7 @@ Result<void> ReplicaNode::on_response(NodeId node, peer::Op op, ByteSpan payload
             const auto response = MORTAR_TRY(decode<HeartbeatOk>(payload));
             if (heartbeats() == nullptr) return {};
             heartbeats()->on_response(node, response);
-            if (response.disk && leader() != nullptr)
-                leader()->on_disk_report(node, *response.disk);
-            if (leader() != nullptr)
-                leader()->on_repair_state(node, response.needs_repair.value_or(false));
+            if (leader() != nullptr) leader()->on_heartbeat_ok(node, response);
             if (!is_serving()) signal_.notify();
             return {};
         }
@@ -583,6 +633,12 @@ Result<void> ReplicaNode::on_response(NodeId node, peer::Op op, ByteSpan payload
         case Op::LOG_GAP: {
             const auto response = MORTAR_TRY(decode<LogGap>(payload));
             if (leader() != nullptr) leader()->on_log_gap(node, response);
+            return {};
+        }
+        case Op::PROBE_REPLY: {
+            const auto response = MORTAR_TRY(decode<ProbeReply>(payload));
+            prober_.on_reply(response);
+            if (leader() != nullptr) leader()->on_probe_reply(node, response);
             return {};
         }
         case Op::REFUSED:
@@ -659,6 +715,7 @@ void ReplicaNode::offer_to_follower(ReplicatedLog& log) {
 void ReplicaNode::on_retired(PartitionKey key) {
     caretaker_.on_retired(key);
     repair_.on_retired(key);
+    follower_.on_retired(key);
     if (leader() != nullptr) leader()->on_retired(key);
 }
 

@@ -56,6 +56,10 @@ struct ReplicaStatus {
     bool needs_repair = false;     // marked, corrupt or unreadable data on this node
     std::optional<Error> trouble;  // while no leader is known: why the latest election gave none
     std::vector<FollowerStatus> followers;
+    // This node led until no majority answered it, and has heard from no peer since.
+    bool has_lost_majority = false;
+    // With a leader: why no other node may be stopped now. Empty if one may.
+    std::string not_ready;
 };
 
 // What a leader in office holds.
@@ -80,6 +84,10 @@ class ReplicaNode final : public peer::PeerHandler,
     void leave_office(std::string why) { step_down(std::move(why)); }
     // A leader ends its term and stands again at once.
     void request_election();
+    // A leader starts to hand over to that node, or to the best follower, and returns which. Asked for itself, it does nothing.
+    // OUT_OF_RANGE says why that node cannot take over.
+    Result<NodeId> request_transfer(std::optional<NodeId> successor);
+    NodeId node_id() const { return options_.self; }
 
     Result<void> check_leading() const;
     // And no other leader can be in office.
@@ -107,6 +115,8 @@ class ReplicaNode final : public peer::PeerHandler,
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }
     ReplicaStatus status() const;
+    // It does not serve, and has heard from no peer for some time, so clients should ask another node.
+    bool is_cut_off() const;
     // The same, of a leader's office alone: cheap enough to be asked at every turn of a simulated cluster.
     std::optional<OfficeHeld> office_held() const;
     // Until a leader can be named, or none is to be expected soon; not beyond the deadline.
@@ -170,6 +180,7 @@ class ReplicaNode final : public peer::PeerHandler,
     bool needs_repair() const;
     bool has_hung_disk() const;
     bool reaches_all_peers() const;
+    std::string why_not_ready(const KnownLeader& known) const;
     MarkClearer::Hooks mark_hooks();
 
     // Routing.
@@ -205,12 +216,15 @@ class ReplicaNode final : public peer::PeerHandler,
     LogRepair repair_;
     FollowerInstaller installer_;
     MarkClearer marks_;
+    LinkProber prober_;
     Acceptor acceptor_;
     ReadServer reads_;
     std::unique_ptr<OfflineLogs> offline_;
 
     std::variant<FollowerRole, PreCandidateRole, CandidateRole, LeaderRole> role_;
     bool has_served_ = false;  // since this process started
+    bool has_lost_majority_ = false;
+    MonoTime peer_heard_at_;
 };
 
 }  // namespace mortar

@@ -149,11 +149,14 @@ Result<void> overload_links(DrillCluster& cluster) {
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     const PartitionKey native{topic, PartitionIndex(PRODUCER_COUNT)};
     std::vector<PathFaultId> faults;
-    for (const auto& follower : cluster.brokers()) {
-        if (follower.get() == &leader) continue;
-        const PathFault narrow{.latency = {}, .bytes_per_ms = cluster.rng().between(600, 700)};
-        faults.push_back(
-            cluster.world().network().break_path(leader.node(), follower->node(), narrow));
+    // All links are slow, so the leader has no reason to resign.
+    for (const auto& from : cluster.brokers()) {
+        for (const auto& to : cluster.brokers()) {
+            if (from == to) continue;
+            const PathFault narrow{.latency = {}, .bytes_per_ms = cluster.rng().between(600, 700)};
+            faults.push_back(
+                cluster.world().network().break_path(from->node(), to->node(), narrow));
+        }
     }
     std::list<EagerProducer> producers = default_producers(cluster, "bulk", PRODUCER_COUNT);
     for (EagerProducer& producer : producers)

@@ -34,6 +34,6 @@ using AllPeerMessages =
                  peer::Installed, peer::Refused, peer::Stamps, peer::Settings, peer::Terms,
                  peer::Kafka, peer::Offline, peer::Append, peer::Flushed, peer::LogGap, peer::Fetch,
                  peer::Fetched, peer::EpochEnd, peer::EpochEndReply, peer::Snapshot,
-                 peer::SnapshotReply>;
+                 peer::SnapshotReply, peer::Probe, peer::ProbeReply>;
 
 }  // namespace mortar::testing

@@ -98,6 +98,14 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
     expect_bytes(
         HeartbeatOk{LeaderEpoch(1), MonoTime{2}, LeaderEpoch(3), DiskReport{true, false, 4}},
         "0000000000000001 0000000000000002 0000000000000003 01 00 00000004");
+    expect_bytes(Heartbeat{LeaderEpoch(1), MonoTime{2}, true, Sequence(3), LeaderReport{true, 4}},
+                 "0000000000000001 0000000000000002 01 0000000000000003 01 00000004");
+    expect_bytes(HeartbeatOk{LeaderEpoch(1), MonoTime{2}, LeaderEpoch(3), DiskReport{}, false,
+                             FollowerReport{4, 5, 6, Resignation::SLOW_LINK}},
+                 "0000000000000001 0000000000000002 0000000000000003 00 00 00000000 00 "
+                 "0000000000000004 00000005 00000006 02");
+    expect_bytes(Probe{MonoTime{1}, as_byte_span("q")}, "0000000000000001 00000001 71");
+    expect_bytes(ProbeReply{MonoTime{1}}, "0000000000000001");
     expect_bytes(Release{LeaderEpoch(5), NodeId(2)}, "0000000000000005 0002");
     expect_bytes(PreVote{LeaderEpoch(6)}, "0000000000000006");
     expect_bytes(PreVoteReply{LeaderEpoch(6), true, false, LeaderEpoch(5)},
@@ -287,6 +295,8 @@ void each_message(Draw& draw, Visit visit) {
     visit(EpochEndReply{request_id, outcome, draw.end()});
     visit(Snapshot{request_id, epoch, draw.u64(), sequence});
     visit(SnapshotReply{request_id, outcome, sequence, draw.u64(), draw.bytes()});
+    visit(Probe{MonoTime{static_cast<std::int64_t>(draw.u64())}, draw.bytes()});
+    visit(ProbeReply{MonoTime{static_cast<std::int64_t>(draw.u64())}});
 }
 
 TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
@@ -303,7 +313,7 @@ TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
             ASSERT_TRUE(again.ok()) << again.error().to_string();
             EXPECT_EQ(to_hex(*again), to_hex(frame));
         });
-        EXPECT_EQ(count, 30);
+        EXPECT_EQ(count, 32);
     }
 }
 

@@ -68,6 +68,7 @@ class Cluster {
                 options.incarnation = env.rng.stream("incarnation").next();
                 options.new_cluster_id.fill(std::byte{1});
                 options.flow = cluster.flow;
+                options.disk = [] { return peer::DiskReport{}; };
                 peer::PeerLinksOptions link_options;
                 link_options.key.fill(std::byte{7});
                 link_options.identity.node_id = NodeId(node_id);
@@ -605,6 +606,90 @@ TEST(ReplicaNode, a_follower_learns_a_commit_that_overtook_its_records) {
     cluster.world.run_for(seconds(5));
     for (auto& node : cluster.nodes)
         EXPECT_EQ(node->log().commit_seq(), Sequence(21));
+}
+
+// Node 2 returns with a backlog of ten seconds in LOG, and the leader dies.
+void fail_over_to_a_backlog(Cluster& cluster) {
+    cluster.flow.fetch_bytes = 1'000;
+    cluster.flow.catch_up_bytes_per_second = 10'000;
+    add_other_log(cluster);
+    start_with_records(cluster);
+    cluster[2].kill(false);
+    for (int i = 0; i < 100; ++i)
+        cluster[0].log().append(*cluster[0].office_epoch, std::string(1'000, 'x'));
+    cluster[0].logs.logs.at(OTHER_LOG)->append(*cluster[0].office_epoch, "o");
+    cluster.world.run_for(seconds(1));
+    cluster[0].kill(false);
+    cluster[2].sim.restart();
+    cluster[2].start(3);
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() == &cluster[1]; }, seconds(4)))
+        << cluster.lines;
+    ASSERT_LT(cluster[2].log().records.size(), 60u);
+}
+
+TEST(Backlog, of_one_log_delays_no_other) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(fail_over_to_a_backlog(cluster));
+    ReplicaNode& leader = *cluster[1].replica;
+    MemoryLog& other = *cluster[1].logs.logs.at(OTHER_LOG);
+    EXPECT_TRUE(leader.check_append(cluster[1].log()).is(ErrorCode::QUORUM_LOST));
+    ASSERT_TRUE(leader.check_append(other).ok());
+    other.append(*cluster[1].office_epoch, "o");
+    cluster.world.run_for(milliseconds(100));
+    EXPECT_EQ(other.commit_seq(), Sequence(2));
+    EXPECT_FALSE(cluster[2].replica->status().not_ready.empty());
+
+    ASSERT_TRUE(
+        cluster.run_until([&] { return leader.check_append(cluster[1].log()).ok(); }, seconds(15)));
+    EXPECT_EQ(cluster[2].log().records.size(), 120u);
+    EXPECT_TRUE(cluster[2].store->marks().empty());
+    EXPECT_EQ(cluster[2].replica->care().damaged_count, 0u);
+}
+
+// Node 2 is installed in a later epoch than node 0, but its short replica must not outrank the long one.
+TEST(Backlog, loses_nothing_if_the_new_leader_dies_too) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(fail_over_to_a_backlog(cluster));
+    cluster[1].kill(false);
+    cluster[2].kill(true);
+    for (const std::size_t i : {0u, 2u}) {
+        cluster[i].sim.restart();
+        cluster[i].start(3);
+    }
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(5)))
+        << cluster.lines;
+    EXPECT_EQ(cluster.leader()->log().records.size(), 120u);
+    EXPECT_TRUE(
+        cluster.run_until([&] { return cluster[2].log().records.size() == 120; }, seconds(15)));
+}
+
+TEST(LapsedLease, ends_the_term_and_keeps_the_errors_of_a_leader_without_followers) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ReplicaNode& replica = *cluster[0].replica;
+    cluster[1].kill(false);
+    cluster[2].kill(false);
+    ASSERT_TRUE(cluster.run_until([&] { return !cluster[0].office_epoch; }, seconds(2)));
+    cluster.world.run_for(seconds(5));
+    EXPECT_EQ(replica.status().leader, std::nullopt);
+    EXPECT_TRUE(replica.is_cut_off());
+    EXPECT_TRUE(replica.check_publish().is(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH));
+    EXPECT_TRUE(replica.check_lease().is(ErrorCode::LEASE_EXPIRED));
+    cluster[1].sim.restart();
+    cluster[1].start(3);
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(3)));
+    EXPECT_FALSE(replica.is_cut_off());
+}
+
+TEST(Transfer, is_not_undone_by_the_priority_for_ten_minutes) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster[0].replica->request_transfer(NodeId(2)).value(), NodeId(2));
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() == &cluster[2]; }, seconds(1)));
+    cluster.world.run_for(RESIGNATION_TIME - seconds(5));
+    EXPECT_EQ(cluster.leader(), &cluster[2]);
+    EXPECT_EQ(cluster.office_of.size(), 2u);
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.leader() == &cluster[0]; }, seconds(10)));
 }
 
 // A log whose copies do not suffice refuses for itself; what can commit is not kept from it.

@@ -26,7 +26,9 @@ Result<HttpAnswer> answer_if_admitted(Fiber& fiber, const AdminState& state, con
     if (!refusal && is_for_groups)
         return answer_kafka_groups(fiber, state, gate, groups, request, *target);
     if (!refusal) return answer_admin(state, request.method, request.target);
-    if (!target || (target->path != "/healthz" && target->path != "/")) return std::move(*refusal);
+    const bool is_open =
+        target && (target->path == "/healthz" || target->path == "/readyz" || target->path == "/");
+    if (!is_open) return std::move(*refusal);
     return answer_admin(state, request.method, request.target, Names::HIDDEN);
 }
 

@@ -105,6 +105,23 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
     return answer;
 }
 
+// --- readyz
+
+HttpAnswer answer_readiness(const AdminState& state, const HttpTarget& target) {
+    if (!target.query.empty()) return http_refusal(HTTP_BAD_REQUEST, "/readyz takes no parameters");
+    const NodeStatus node = state.node_status();
+    const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
+    const std::string reason =
+        serves ? node.not_ready : "this node's status is " + std::string(health_name(node.health));
+    HttpAnswer answer;
+    JsonWriter writer(answer.body);
+    writer.begin_object().key("ready").boolean(reason.empty());
+    if (!reason.empty()) writer.key("reason").string(reason);
+    writer.end_object();
+    answer.status = reason.empty() ? HTTP_OK : HTTP_UNAVAILABLE;
+    return answer;
+}
+
 // --- stats
 
 struct Query {
@@ -494,13 +511,15 @@ HttpAnswer answer_admin(const AdminState& state, const std::string& method,
     const std::optional<HttpTarget> parsed = parse_http_target(target);
     if (!parsed.has_value()) return http_refusal(HTTP_BAD_REQUEST, "the target is not a path");
     if (parsed->path == "/healthz") return answer_health(state, *parsed, names);
+    if (parsed->path == "/readyz") return answer_readiness(state, *parsed);
     if (parsed->path == "/stats") return answer_stats(state, *parsed);
     if (parsed->path == "/metrics") return answer_metrics(state);
     if (parsed->path == "/") {
         const NodeStatus node = state.node_status();
         return dashboard_page(node.admins, node.tls_expires_unix_s.has_value());
     }
-    return http_refusal(HTTP_NOT_FOUND, "there is /, /healthz, /kafka/groups, /metrics and /stats");
+    return http_refusal(HTTP_NOT_FOUND,
+                        "there is /, /healthz, /kafka/groups, /metrics, /readyz and /stats");
 }
 
 }  // namespace mortar

@@ -74,6 +74,7 @@ struct NodeStatus {
     std::uint64_t damaged_count = 0;
     std::uint64_t repaired_count = 0;
     HealthStatus health = HealthStatus::HEALTHY;
+    std::string not_ready;  // while it serves: why no other node may be stopped; empty if one may
     // While RECOVERING: partitions opened, of how many.
     std::uint64_t recovered_count = 0;
     std::uint64_t recovering_count = 0;

@@ -47,6 +47,7 @@ NodeStatus StatusReporter::node_status() const {
     status.role = role_name(replica.role);
     status.trouble = replica.trouble;
     status.needs_repair = replica.needs_repair;
+    status.not_ready = replica.not_ready;
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
                                     follower.is_in_sync, follower.lag_records,
@@ -139,7 +140,7 @@ NodeStatus StatusReporter::node_status() const {
         status.health = HealthStatus::RECOVERING;
     } else if (quarantined) {
         status.health = HealthStatus::QUARANTINED;
-    } else if (!replica.leader) {
+    } else if (!replica.leader && !replica.has_lost_majority) {
         status.health = HealthStatus::ELECTING;
     } else if (sources_.metadata->is_read_only() ||
                replica.quorum_state == QuorumState::READ_ONLY) {

@@ -147,7 +147,7 @@ Result<TopicInfo> delete_topic(Fiber& fiber, const ClientEnv& env, Link& link,
 Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link,
                                   std::string_view name, const wire::Manage& request,
                                   MonoTime deadline) {
-    const bool is_of_cluster = request.action == wire::ManageAction::RAISE_FORMAT;
+    const bool is_of_cluster = wire::is_about_cluster(request.action);
     wire::Declare declare{is_of_cluster ? "" : name, 0,
                           wire::DECLARE_FLAG_LOOKUP | wire::DECLARE_FLAG_MANAGE, request};
     // A retry must not reach a successor of the same name. An internal topic has none, and cannot be looked up.

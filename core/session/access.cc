@@ -27,6 +27,8 @@ std::string_view destructive_action(const DeclareRequest& request) {
         return "give up lost messages of topic";
     if (request.manage->action == wire::ManageAction::RAISE_FORMAT)
         return "raise the storage format";
+    if (request.manage->action == wire::ManageAction::TRANSFER_LEADERSHIP)
+        return "transfer the leadership";
     return {};
 }
 
@@ -70,7 +72,7 @@ Result<void> Access::check_subscribe(std::string_view group, TopicId topic_id) {
 
 Result<void> Access::check(DeclareRequest& request) {
     if (permissions() == nullptr) return {};
-    if (request.manage && request.manage->action == wire::ManageAction::RAISE_FORMAT)
+    if (request.manage && wire::is_about_cluster(request.manage->action))
         return check_administrator(destructive_action(request));
     if (request.manage && wire::is_about_loss(request.manage->action))
         return check_administrator("give up lost messages");

@@ -119,7 +119,7 @@ void LeaderOffice::build_handlers() {
         give_up_ = std::make_unique<GiveUpHandler>(env_.clock, metadata_, partitions_,
                                                    delivery_->store(), *retention_, *replica_);
         manage_ = std::make_unique<ManageHandler>(
-            metadata_, *topics_, *retention_, *give_up_, options_.format_max,
+            metadata_, *topics_, *retention_, *give_up_, *replica_, options_.format_max,
             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }

@@ -1,5 +1,6 @@
 #include "core/session/manage.h"
 
+#include "core/replica/node.h"
 #include "core/retention/retention_service.h"
 #include "core/service/topic_admin.h"
 #include "core/session/give_up.h"
@@ -40,6 +41,14 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     wire::ManageResult& managed = result.managed.emplace();
     if (request.action == wire::ManageAction::RAISE_FORMAT) {
         MORTAR_TRY(raise_format(fiber, metadata_, format_max_, prepare_format_));
+        managed.format = metadata_.catalog().format();
+        return result;
+    }
+    if (request.action == wire::ManageAction::TRANSFER_LEADERSHIP) {
+        const auto wanted =
+            request.successor == NodeId(0) ? std::nullopt : std::optional(request.successor);
+        managed.kept_count = MORTAR_TRY(replica_.request_transfer(wanted)).value;
+        managed.removed_count = replica_.node_id().value;
         managed.format = metadata_.catalog().format();
         return result;
     }

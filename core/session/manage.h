@@ -1,4 +1,5 @@
-// ManageHandler serves DECLARE with DECLARE_FLAG_MANAGE: a topic's retention and partition count, purges, and the cluster's storage format.
+// ManageHandler serves DECLARE with DECLARE_FLAG_MANAGE: a topic's retention and partition count, purges, and the cluster's storage format
+// and leader.
 // Errors:   UNKNOWN_TOPIC, INVALID_TOPIC, UPGRADE_REQUIRED, those of RetentionService::purge and of MetadataLog::propose.
 // Suspends: handle.
 // Durable:  what it answered with OK.
@@ -14,17 +15,20 @@
 namespace mortar {
 
 class GiveUpHandler;
+class ReplicaNode;
 class RetentionService;
 class TopicAdmin;
 
 class ManageHandler {
   public:
     ManageHandler(MetadataLog& metadata, TopicAdmin& topics, RetentionService& retention,
-                  GiveUpHandler& give_up, std::uint16_t format_max, PrepareFormat prepare_format)
+                  GiveUpHandler& give_up, ReplicaNode& replica, std::uint16_t format_max,
+                  PrepareFormat prepare_format)
         : metadata_(metadata),
           topics_(topics),
           retention_(retention),
           give_up_(give_up),
+          replica_(replica),
           format_max_(format_max),
           prepare_format_(std::move(prepare_format)) {}
 
@@ -39,6 +43,7 @@ class ManageHandler {
     TopicAdmin& topics_;
     RetentionService& retention_;
     GiveUpHandler& give_up_;
+    ReplicaNode& replica_;
     std::uint16_t format_max_;
     PrepareFormat prepare_format_;
 };

@@ -145,11 +145,13 @@ Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
         Manage& manage = declare.manage.emplace();
-        manage.action = in.one_of("action", ManageAction::CONFIGURE);
+        manage.action = in.one_of("action", ManageAction::TRANSFER_LEADERSHIP);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
         if (manage.action == ManageAction::ADD_PARTITIONS)
             manage.partition_total = in.u16("partition_total");
+        if (manage.action == ManageAction::TRANSFER_LEADERSHIP)
+            manage.successor = in.id<NodeId>("successor");
         if (is_about_loss(manage.action)) {
             manage.partition = in.id<PartitionIndex>("partition");
             manage.lost_through = in.id<Sequence>("lost_through");
@@ -440,12 +442,14 @@ void encode(ByteVector& out, const Declare& declare) {
         bound_count == 0 ? 0 : sizeof(std::uint16_t) + bound_count * sizeof(std::uint64_t);
     const bool has_total = declare.manage && declare.manage->action == ManageAction::ADD_PARTITIONS;
     const bool has_loss = declare.manage && is_about_loss(declare.manage->action);
+    const bool has_successor =
+        declare.manage && declare.manage->action == ManageAction::TRANSFER_LEADERSHIP;
     const ByteVector settings = settings_tail(declare);
     const TopicId meant(declare.partition_count);
     FrameWriter to(out, Op::DECLARE,
                    DECLARE_FIXED_BYTES + long_id_bytes(meant) + declare.topic.size() +
                        (declare.manage ? MANAGE_BYTES : 0) + bounds_bytes + settings.size() +
-                       (has_total ? sizeof(std::uint16_t) : 0) +
+                       (has_total || has_successor ? sizeof(std::uint16_t) : 0) +
                        (has_loss ? sizeof(std::uint16_t) + sizeof(std::uint64_t) : 0));
     to.u16(length16(declare.topic.size(), NAME_LEN_MAX)).text(declare.topic);
     to.u16(short_topic_id(meant)).u16(declare.flags);
@@ -456,6 +460,7 @@ void encode(ByteVector& out, const Declare& declare) {
         write_policy(to, declare.manage->policy);
         if (!settings.empty()) to.bytes(settings);
         if (has_total) to.u16(declare.manage->partition_total);
+        if (has_successor) to.id(declare.manage->successor);
         if (has_loss) to.id(declare.manage->partition).id(declare.manage->lost_through);
         if (bound_count > 0) to.u16(length16(bound_count, UINT16_MAX));
         for (const Sequence sequence : declare.manage->through)

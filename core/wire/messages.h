@@ -194,8 +194,13 @@ enum class ManageAction : std::uint8_t {
     ADD_PARTITIONS = 4,
     ASSESS_LOSS = 5,
     GIVE_UP = 6,
-    CONFIGURE = 7
+    CONFIGURE = 7,
+    TRANSFER_LEADERSHIP = 8
 };
+// It names no topic.
+constexpr bool is_about_cluster(ManageAction action) {
+    return action == ManageAction::RAISE_FORMAT || action == ManageAction::TRANSFER_LEADERSHIP;
+}
 constexpr bool is_about_loss(ManageAction action) {
     return action == ManageAction::ASSESS_LOSS || action == ManageAction::GIVE_UP;
 }
@@ -220,7 +225,9 @@ struct Manage {
     PartitionIndex partition = {};
     Sequence lost_through = {};
     TopicSettings settings = {};  // for CONFIGURE; an empty value restores the default
+    NodeId successor = {};        // for TRANSFER_LEADERSHIP; 0 lets the leader choose
 };
+// After TRANSFER_LEADERSHIP, removed_count is the id of the leader that responds, and kept_count that of its successor.
 struct ManageResult {
     std::uint16_t format = 0;
     RetentionPolicy policy = {};

@@ -19,6 +19,7 @@ local function is_manage(seen) return seen.flags % 16 == 10 end
 local function names_long_id(seen) return seen.partition_count == LONG_ID and (has_flag(1)(seen) or is_manage(seen)) end
 local function adds_partitions(seen) return seen.action == 4 end
 local function is_about_loss(seen) return seen.action == 5 or seen.action == 6 end
+local function moves_leader(seen) return seen.action == 8 end
 local function is_bounded_purge(seen) return seen.action == 2 and seen.fields == 128 end
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
@@ -38,7 +39,8 @@ local client = {
             optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
                 optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge,
                     otherwise = { "", "partition_total u16", "{partition_total} partitions", when = adds_partitions,
-                        otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss } } } } },
+                        otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss,
+                            otherwise = { "", "successor u16", "to node {successor}", when = moves_leader } } } } } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
             optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2),
@@ -121,7 +123,7 @@ local client = {
         [0x15] = { "", "revocation_count u64, anonymous u8, tokens_len u16, *tokens", "{tokens_len} tokens" },
     },
     values = {
-        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP" },
+        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP", "CONFIGURE", "TRANSFER_LEADERSHIP" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
         import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE" },
         group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
@@ -161,10 +163,12 @@ local peer = {
         [4] = { "WELCOME", "mac 32, " .. identity, "node {node_id}", optional = unwritten },
         [5] = { "IDENTITY", identity, "node {node_id}", optional = unwritten },
         [6] = { "PING", "", "" },
-        [16] = { "HEARTBEAT", "leader_epoch u64, sent_at u64, is_in_office u8, metadata_commit_seq u64", "epoch {leader_epoch}" },
+        [16] = { "HEARTBEAT", "leader_epoch u64, sent_at u64, is_in_office u8, metadata_commit_seq u64", "epoch {leader_epoch}",
+            optional = { "", "is_fully_replicated u8, probe_bytes u32", "fully replicated {is_fully_replicated}" } },
         [17] = { "HEARTBEAT_OK", "leader_epoch u64, sent_at u64, installed_epoch u64", "epoch {leader_epoch}",
             optional = { "", "is_full u8, is_failing u8, sync_ms u32", "disk full {is_full}, failing {is_failing}, sync {sync_ms} ms",
-                optional = { "", "needs_repair u8", "needs repair {needs_repair}" } } },
+                optional = { "", "needs_repair u8", "needs repair {needs_repair}",
+                    optional = { "", "received_bytes u64, probe_bytes u32, probe_ms u32, resignation u8", "resignation {resignation}" } } } },
         [18] = { "RELEASE", "leader_epoch u64, successor u16", "epoch {leader_epoch}, successor {successor}" },
         [19] = { "PRE_VOTE", "candidate_epoch u64", "epoch {candidate_epoch}" },
         [20] = { "PRE_VOTE_REPLY", "candidate_epoch u64, is_yes u8, is_blank u8, promised_epoch u64",
@@ -198,6 +202,8 @@ local peer = {
             optional = { "", log, "start of log {topic_id}/{partition}" } },
         [40] = { "SNAPSHOT_REPLY", "request_id u32, outcome u8, through u64, total_bytes u64, bytes_len u32, bytes",
             "{outcome} through {through}, {bytes_len} of {total_bytes} bytes" },
+        [41] = { "PROBE", "sent_at u64, padding_len u32, padding", "{padding_len} bytes" },
+        [42] = { "PROBE_REPLY", "sent_at u64", "" },
     },
     values = {
         lane = { [0] = "CONTROL", "BULK" },

@@ -17,14 +17,45 @@ cmdline::App& add_pair(cmdline::App& app, const char* name, const char* descript
     return command;
 }
 
-void add_leader(cmdline::App& app, Invocation& invocation) {
-    cmdline::App& get = add_pair(
-        app, "leader", "query the cluster's leadership", "get", "show the current leader",
+void add_leader_get(cmdline::App& leader, Invocation& invocation) {
+    cmdline::App& command = *leader.add_subcommand("get", "show the current leader");
+    set_examples(
+        command,
         "  mortarmq leader get                      leader_id is - during an election\n"
         "  mortarmq --admin host:7190 leader get    as that node sees it\n"
         "\nColumns: leader_id, leader_epoch, quorum_state (0 healthy, 1 a follower is down or "
         "lagging,\n2 read-only).\n");
-    on_parsed(get, invocation, Access::QUERY, leader_get);
+    on_parsed(command, invocation, Access::QUERY, leader_get);
+}
+
+void add_leader_transfer(cmdline::App& leader, Invocation& invocation) {
+    cmdline::App& command =
+        *leader.add_subcommand("transfer", "move the leadership to another node");
+    LeaderTransfer& arguments =
+        bind_command(command, invocation, Access::DESTRUCTIVE, leader_transfer);
+    command
+        .add_option("--to", arguments.node_id,
+                    "node that takes over; default: the follower in sync that leader_priority "
+                    "prefers")
+        ->range(1, UINT16_MAX);
+    set_examples(command,
+                 "  mortarmq leader transfer\n"
+                 "  mortarmq leader transfer --to 3\n"
+                 "\nThe command returns when the new leader serves. That node must be in sync. "
+                 "leader_priority does not move\nthe leadership again for ten minutes, unless the "
+                 "old leader restarts.\n"
+                 "\nColumns: result (transferred, or unchanged if that node already led), "
+                 "leader_id.\n");
+}
+
+void add_leader(cmdline::App& app, Invocation& invocation) {
+    cmdline::App& leader = *app.add_subcommand("leader", "show or move the cluster's leadership");
+    leader.require_subcommand(1, 1);
+    add_leader_get(leader, invocation);
+    add_leader_transfer(leader, invocation);
+    set_examples(leader,
+                 "  mortarmq leader get\n"
+                 "  mortarmq leader transfer --to 3\n");
 }
 
 void add_broker(cmdline::App& app, Invocation& invocation) {

@@ -105,6 +105,12 @@ if(NOT MORTAR_ASAN)
   add_test(NAME process.wall_clock COMMAND ${OWN_NETWORK}
     python3 -B ${PROCESS_DIR}/broker/wall_clock_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:shift_clock>)
   set_tests_properties(process.wall_clock PROPERTIES TIMEOUT 300)
+  foreach(suite CutOffLeader SlowLeader Backlog Transfer SingleNode)
+    add_test(NAME process.availability_${suite} COMMAND ${OWN_NETWORK}
+      python3 -B ${PROCESS_DIR}/broker/availability_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+    set_tests_properties(process.availability_${suite} PROPERTIES TIMEOUT 600)
+  endforeach()
+  set_tests_properties(process.availability_SlowLeader process.availability_Backlog PROPERTIES LABELS full)
   foreach(suite Failover FullFollower FullJournal LostFiles Restores)
     add_test(NAME process.second_faults_${suite} COMMAND ${OWN_NETWORK}
       python3 -B ${PROCESS_DIR}/broker/second_faults_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:hold_writes> ${suite})

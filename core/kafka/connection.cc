@@ -3,7 +3,6 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/shown_name.h"
-#include "core/kafka/transaction_access.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
@@ -130,17 +129,20 @@ Result<wire::FrameView> Connection::read_frame(Fiber& fiber, RequestReader& read
     return reader.read(fiber, limits);
 }
 
-// librdkafka waits for a group coordinator that has left the cluster until any of its connections changes state.
+// librdkafka forgets a broker that has left the cluster, and all brokers when it has lost every connection. It then waits for its
+// old group coordinator until any of its connections changes state.
 Result<wire::FrameView> Connection::read_unless_stuck(Fiber& fiber, RequestReader& reader) {
     const MonoTime deadline = node_.env.clock.recent() + ANNOUNCED_OFFSETS_PATIENCE;
     Result<wire::FrameView> frame =
         reader.read(fiber, {wire::MAX_FRAME_LEN, deadline, SLOW_LINK_RENEW_BYTES});
     if (!frame.is(ErrorCode::TIMED_OUT)) return frame;
-    if (reader.frames().in_mid_frame() || !awaits_offsets(node_, std::exchange(announcing_id_, {})))
-        return read_frame(fiber, reader);
+    if (reader.frames().in_mid_frame()) return read_frame(fiber, reader);
+    const std::string id = std::exchange(announcing_id_, {});
+    const Term* term = node_.terms.current();
+    if (term == nullptr || !term->transactions.awaits_offsets(id)) return read_frame(fiber, reader);
     return make_error(
         ErrorCode::INVALID_ARGUMENT,
-        "no offsets followed AddOffsetsToTxn: the client may need to find the new leader");
+        "no offsets followed AddOffsetsToTxn: the client may need to find its coordinator again");
 }
 
 Result<void> Connection::wait_for_room(Fiber& fiber) {
@@ -233,7 +235,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     dispatch(call, request);
     if (std::exchange(alters_credentials_, false) && login_.is_revoked())
         return make_error(ErrorCode::AUTH_FAILED, REVOKED_REASON);
-    if (request.api->key == ApiKey::ADD_OFFSETS_TO_TXN && !node_.replica.is_single())
+    if (request.api->key == ApiKey::ADD_OFFSETS_TO_TXN)
         announcing_id_ = request.as<AddOffsetsToTxnRequest>().claim.id;
     if (request.api->key == ApiKey::TXN_OFFSET_COMMIT || request.api->key == ApiKey::END_TXN)
         announcing_id_.clear();

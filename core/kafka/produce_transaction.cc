@@ -58,6 +58,20 @@ Status ProduceTransaction::admit(PartitionKey key, Producer producer) {
     return batch_status(code, call_.version);
 }
 
+void ProduceTransaction::note_refusal() {
+    if (opened_ != Code::NONE || !id_) return;
+    const Result<std::shared_ptr<Term>> term = call_.node.terms.enter();
+    if (!term.ok()) return;
+    TransactionCoordinator& coordinator = (*term)->transactions;
+    if (check_id_owner(call_, Right::PUBLISH, *id_, coordinator) == Code::NONE)
+        coordinator.note_refused_batch(*id_);
+}
+
+bool ProduceTransaction::has_refused_batch() const {
+    const Term* term = call_.node.terms.current();
+    return id_ && term != nullptr && term->transactions.has_refused_batch(*id_);
+}
+
 void ProduceTransaction::await_joins() {
     for (const Stored& join : joins_) {
         const Result<void> stored = wait_stored(call_.fiber, join);

@@ -15,6 +15,9 @@ class ProduceTransaction {
     Code open() { return id_ ? open_coordinator() : Code::NONE; }
     // For each transactional batch, duplicates too. The caller must not suspend between this and the append.
     Status admit(PartitionKey key, Producer producer);
+    // For a batch that is refused for good. Its producer aborts the transaction, unless it can split the batch.
+    void note_refusal();
+    bool has_refused_batch() const;
     // Before the response. A partition joins a transaction while its batch is being synced. If a join has an unknown outcome, the
     // connection is closed without the response.
     void await_joins();

@@ -19,13 +19,17 @@ Code produce_code(const Error& error) {
     return partition_code(error);
 }
 
-bool is_retried(Code code, std::uint32_t record_count) {
-    // The Java producer splits such a batch, and sends the parts with the same sequence numbers.
-    if (code == Code::MESSAGE_TOO_LARGE) return record_count > 1;
+bool is_retried(Code code) {
     return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
            code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
            code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE ||
-           code == Code::UNKNOWN_TOPIC_ID || code == Code::CONCURRENT_TRANSACTIONS;
+           code == Code::UNKNOWN_TOPIC_ID || code == Code::CONCURRENT_TRANSACTIONS ||
+           code == Code::UNKNOWN_PRODUCER_ID;
+}
+
+bool may_follow_failure(FailedBatches::Position position) {
+    return position == FailedBatches::Position::BEHIND ||
+           position == FailedBatches::Position::BEHIND_SPLIT;
 }
 
 class BatchAppender {
@@ -126,9 +130,9 @@ class BatchAppender {
                 batch_.transaction.admit(batch_.key, {view_.producer_id, view_.producer_epoch});
             if (!admitted.ok()) return admitted;
         }
-        if (pending_->failed != nullptr &&
-            may_overtake(batch, pending_->failed->position_of(pending_->batch)))
-            return {Code::NOT_ENOUGH_REPLICAS, "an earlier batch may be missing: retry in order"};
+        if (pending_->failed != nullptr) {
+            if (Status order = check_order(batch); !order.ok()) return order;
+        }
         // No earlier batch will follow, so a partition that does not know the producer can start here.
         batch.origin.resumes = true;
         call_.response->hold();
@@ -188,10 +192,36 @@ class BatchAppender {
         const Partition* partition = call_.node.partitions.find(batch_.key);
         if (partition == nullptr) return true;
         BatchOrigin origin = pending_->batch.origin;
-        origin.resumes =
-            pending_->failed->position_of(pending_->batch) != FailedBatches::Position::BEHIND;
+        origin.resumes = !may_follow_failure(pending_->failed->position_of(pending_->batch));
         return partition->windows().batches().check(origin, pending_->batch.count).kind ==
                BatchVerdict::Kind::NEXT;
+    }
+
+    // Without an error here, the Publisher still refuses a batch behind a gap.
+    Status check_order(const BatchRequest& batch) const {
+        const FailedBatches::Position position = pending_->failed->position_of(pending_->batch);
+        const bool must_wait = may_overtake(batch, position);
+        if (view_.is_transactional() && (must_wait || is_behind_gap(batch))) {
+            // Once a batch has failed its transaction, librdkafka keeps the others that it is asked to retry, but never sends them,
+            // so a flush waits until the producer is fenced. This code is final for it, and makes it raise its epoch when it aborts.
+            // Java, which may have split that batch, retries because the response has no log start offset.
+            if (position != FailedBatches::Position::FIRST &&
+                batch_.transaction.has_refused_batch())
+                return {Code::UNKNOWN_PRODUCER_ID,
+                        "an earlier batch of the transaction was refused"};
+            if (!must_wait) batch_.transaction.note_refusal();
+        }
+        if (!must_wait) return {};
+        return {Code::NOT_ENOUGH_REPLICAS, "an earlier batch may be missing: retry in order"};
+    }
+
+    bool is_behind_gap(const BatchRequest& batch) const {
+        const Partition* partition = call_.node.partitions.find(batch.key);
+        if (partition == nullptr) return false;
+        BatchOrigin origin = batch.origin;
+        origin.resumes = true;
+        return partition->windows().batches().check(origin, batch.count()).kind ==
+               BatchVerdict::Kind::OUT_OF_ORDER;
     }
 
     // Whether the log lacks an earlier batch that the producer may still send.
@@ -203,13 +233,15 @@ class BatchAppender {
             return windows.check(batch.origin, batch.count()).kind ==
                    BatchVerdict::Kind::OUT_OF_ORDER;
         };
+        // Behind a batch that was too large, every client expects OUT_OF_ORDER_SEQUENCE_NUMBER: Java retries, and librdkafka
+        // learns that it must raise its epoch.
         const bool is_behind = position == FailedBatches::Position::BEHIND;
         if (windows.knows(batch.origin.producer_id)) return is_behind && is_out_of_order();
         // Its earlier batches may have gone with a deleted topic, or be in flight to a former leader. A retry tells which,
         // because producers retry their oldest batch first.
         const bool may_have_missed =
             !call_.node.replica.is_single() || call_.failed_batches->has_lost_topic_id();
-        return is_behind ||
+        return may_follow_failure(position) ||
                (position != FailedBatches::Position::FIRST && may_have_missed && is_out_of_order());
     }
 
@@ -228,6 +260,7 @@ class BatchAppender {
 
     Status refuse(Status invalid) {
         call_.refusal = invalid.message;
+        if (!is_retried(invalid.code)) batch_.transaction.note_refusal();
         return invalid;
     }
 
@@ -248,9 +281,17 @@ Status append_batch(Call& call, Publisher& publisher, const ProducedBatch& batch
 }
 
 void PendingBatch::set_code(Code code) const {
+    if (code == Code::MESSAGE_TOO_LARGE && failed != nullptr && failed->defies_splitting(batch))
+        code = Code::RECORD_LIST_TOO_LARGE;
     result().status.code = code;
     if (failed == nullptr) return;
-    is_retried(code, batch.count) ? failed->on_failed(batch) : failed->on_decided(batch);
+    if (code == Code::MESSAGE_TOO_LARGE && batch.count > 1) {
+        failed->on_failed(batch, FailedBatches::Retry::SPLIT);
+    } else if (is_retried(code)) {
+        failed->on_failed(batch);
+    } else {
+        failed->on_decided(batch);
+    }
     if (code == Code::UNKNOWN_TOPIC_ID ||
         (code == Code::UNKNOWN_TOPIC_OR_PARTITION && body->topics[topic_index].id != NO_TOPIC_ID))
         failed->on_topic_id_gone();

@@ -117,6 +117,7 @@ class Produce {
         if (status.ok()) status.code = topic.code_of(batch.partition);
         if (status.ok()) status.code = transaction_.open();
         if (status.ok() && batch.is_too_large) {
+            transaction_.note_refusal();
             status = {Code::MESSAGE_TOO_LARGE, "a batch has at most 16 MiB"};
             call_.refusal = status.message;
         }

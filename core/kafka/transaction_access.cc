@@ -102,13 +102,4 @@ Code retry_during_stall(const Call& call, const std::function<Code()>& attempt) 
     }
 }
 
-bool awaits_offsets(const Node& node, std::string_view id) {
-    const Term* term = node.terms.current();
-    const Transaction* known =
-        term == nullptr ? nullptr : term->transactions.store().table().find(id);
-    return known != nullptr && known->state == Transaction::State::ONGOING &&
-           std::ranges::any_of(known->participants.groups,
-                               [](const auto& group) { return group.second.empty(); });
-}
-
 }  // namespace mortar::kafka

@@ -29,7 +29,5 @@ bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
                          TransactionCoordinator::Step step = TransactionCoordinator::Step::JOIN);
 // For the requests that KafkaJS does not retry. A short stall would fail its transaction, or seem to fail one that then commits.
 Code retry_during_stall(const Call& call, const std::function<Code()>& attempt);
-// Whether its transaction has added a group, but no offset of it.
-bool awaits_offsets(const Node& node, std::string_view id);
 
 }  // namespace mortar::kafka

@@ -113,6 +113,23 @@ TransactionCoordinator::Admitted TransactionCoordinator::admit(const ProducerCla
     return {Code::NONE, entry.joined};
 }
 
+bool TransactionCoordinator::is_ongoing(std::string_view id) const {
+    const Transaction* transaction = store_.is_open() ? store_.table().find(id) : nullptr;
+    return transaction != nullptr && transaction->state == Transaction::State::ONGOING;
+}
+
+void TransactionCoordinator::note_refused_batch(std::string_view id) {
+    if (is_ongoing(id)) store_.entry(id).has_refused_batch = true;
+}
+
+bool TransactionCoordinator::has_refused_batch(std::string_view id) const {
+    return is_ongoing(id) && store_.entry(id).has_refused_batch;
+}
+
+bool TransactionCoordinator::awaits_offsets(std::string_view id) const {
+    return is_ongoing(id) && store_.entry(id).awaits_offsets;
+}
+
 Code TransactionCoordinator::join(std::string_view id, PartitionKey key, Joining joining) {
     const Transaction& transaction = store_.at(id);
     if (transaction.state == Transaction::State::ONGOING &&
@@ -130,6 +147,8 @@ Code TransactionCoordinator::join(std::string_view id, PartitionKey key, Joining
 Code TransactionCoordinator::add(Fiber& fiber, const ProducerClaim& claim, Participants added) {
     if (const Code known = check_producer(claim); known != Code::NONE) return known;
     if (!store_.has_room(claim.id, added)) return Code::POLICY_VIOLATION;
+    if (!added.groups.empty())
+        store_.entry(claim.id).awaits_offsets = added.groups.begin()->second.empty();
     return await_record(fiber, store_.add(claim.id, std::move(added)));
 }
 

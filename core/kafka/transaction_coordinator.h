@@ -39,6 +39,11 @@ class TransactionCoordinator {
 
     // Needs no open. It aborts what an earlier epoch of the producer has left open in the partition.
     Admitted admit(const ProducerClaim& claim, PartitionKey key, Joining joining);
+    // For a batch that was refused for good.
+    void note_refused_batch(std::string_view id);
+    bool has_refused_batch(std::string_view id) const;
+    // Whether no offsets have followed the last AddOffsetsToTxn of its open transaction.
+    bool awaits_offsets(std::string_view id) const;
     // False if the producer may have used a later connection, so that a request on this one may be from an earlier transaction.
     // Offsets go to the group's coordinator, for which a client may keep another connection.
     bool note_connection(const ProducerClaim& claim, MonoTime connected_at, Step step);
@@ -54,6 +59,7 @@ class TransactionCoordinator {
     Code abort_at(Fiber& fiber, PartitionKey key, Producer producer);
 
   private:
+    bool is_ongoing(std::string_view id) const;
     Code check_producer(const ProducerClaim& claim) const;
     Code join(std::string_view id, PartitionKey key, Joining joining);
     Code wait_for_partition(Fiber& fiber, PartitionKey key, MonoTime deadline);

@@ -110,7 +110,7 @@ void TransactionStore::on_new_state(std::string_view id, const Stored& stored) {
     changed.measured_since = env_.clock.now();
     const auto age_ms = std::min<std::uint64_t>(transaction.age_ms, UINT32_MAX);
     changed.since = changed.measured_since - milliseconds(static_cast<std::int64_t>(age_ms));
-    changed.is_completion_unsaved = false;
+    changed.is_completion_unsaved = changed.has_refused_batch = false;
     changed.unmarked.clear();
     if (transaction.is_ending()) {
         for (const auto& [key, last] : transaction.participants.partitions)

@@ -34,6 +34,8 @@ class TransactionStore {
         MonoTime due = NEVER;
         TransactionPartitions::Unmarked unmarked;
         bool is_completion_unsaved = false;
+        bool awaits_offsets = false;     // the last request that added a group brought no offset
+        bool has_refused_batch = false;  // in its current transaction
         Producer early_committer;  // the last that asked to commit before its transaction began
         // Of the newest connections over which its producer has sent offsets, and other requests.
         MonoTime offsets_connected_at;
@@ -53,6 +55,7 @@ class TransactionStore {
     // These take an id that is in the table.
     const Transaction& at(std::string_view id) const { return table().all().find(id)->second; }
     Entry& entry(std::string_view id) { return entries_.find(id)->second; }
+    const Entry& entry(std::string_view id) const { return entries_.find(id)->second; }
     Duration age_of(std::string_view id) const;
     // When it times out or expires.
     MonoTime deadline_of(std::string_view id) const;

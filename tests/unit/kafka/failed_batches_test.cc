@@ -30,13 +30,51 @@ TEST_F(KafkaFailedBatches, last_until_all_are_decided_also_across_the_wrap) {
     EXPECT_EQ(failed.position_of(at(5)), Position::UNRELATED);
 }
 
-TEST_F(KafkaFailedBatches, do_not_hold_a_producer_that_has_dropped_one) {
-    failed.on_failed(at(1));
-    for (std::uint32_t i = 0; i <= FailedBatches::FOLLOWER_COUNT_MAX; ++i) {
-        ASSERT_EQ(failed.position_of(at(2)), Position::BEHIND);
-        failed.on_failed(at(2));
+TEST_F(KafkaFailedBatches, hold_later_batches_for_as_long_as_the_first_is_retried) {
+    for (std::uint32_t round = 0; round <= FailedBatches::FOLLOWER_COUNT_MAX; ++round) {
+        failed.on_failed(at(1));
+        for (const std::uint32_t number : {2U, 3U}) {
+            ASSERT_EQ(failed.position_of(at(number)), Position::BEHIND);
+            failed.on_failed(at(number));
+        }
     }
+}
+
+TEST_F(KafkaFailedBatches, do_not_hold_a_producer_that_has_dropped_one) {
+    for (const std::uint32_t number : {1U, 2U, 3U})
+        failed.on_failed(at(number));
     EXPECT_EQ(failed.position_of(at(2)), Position::FIRST);
+    failed.on_failed(at(2));
+    EXPECT_EQ(failed.position_of(at(3)), Position::BEHIND);
+}
+
+TEST_F(KafkaFailedBatches, do_not_hold_a_producer_that_retries_nothing) {
+    constexpr std::uint32_t LAST = FailedBatches::FOLLOWER_COUNT_MAX + 2;
+    for (std::uint32_t number = 1; number <= LAST; ++number)
+        failed.on_failed(at(number));
+    EXPECT_EQ(failed.position_of(at(1)), Position::UNRELATED);
+    EXPECT_EQ(failed.position_of(at(LAST)), Position::FIRST);
+}
+
+TEST_F(KafkaFailedBatches, tell_whether_the_first_failure_was_a_batch_to_split) {
+    failed.on_failed(at(2), FailedBatches::Retry::SPLIT);
+    failed.on_failed(at(3));
+    EXPECT_EQ(failed.position_of(at(4)), Position::BEHIND_SPLIT);
+    failed.on_failed(at(1));
+    failed.on_failed(at(2), FailedBatches::Retry::SPLIT);
+    EXPECT_EQ(failed.position_of(at(3)), Position::BEHIND);
+}
+
+TEST_F(KafkaFailedBatches, notice_splits_that_leave_a_batch_whole) {
+    FailedBatches::Batch batch = at(1);
+    for (batch.count = 3; batch.count > 1; --batch.count) {
+        for (std::uint32_t i = 0; i < FailedBatches::FRUITLESS_SPLIT_COUNT_MAX; ++i) {
+            ASSERT_FALSE(failed.defies_splitting(batch));
+            failed.on_failed(batch, FailedBatches::Retry::SPLIT);
+            failed.on_failed(at(4));
+        }
+        EXPECT_TRUE(failed.defies_splitting(batch));
+    }
 }
 
 TEST_F(KafkaFailedBatches, assume_a_failure_in_partitions_that_found_no_room) {

@@ -5,12 +5,17 @@ import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Properties;
+import java.util.Random;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -26,6 +31,7 @@ public final class Driver {
         }
         if (arguments[0].equals("produce")) produce(settings, arguments[2]);
         else if (arguments[0].equals("transform")) transform(settings, arguments[2], arguments[3]);
+        else if (arguments[0].equals("obey")) obey(settings);
         else consume(settings, arguments[2], arguments[3]);
     }
 
@@ -37,6 +43,48 @@ public final class Driver {
                     if (error == null) System.out.println("ack " + place.partition() + " " + place.offset() + " " + value);
                     else System.err.println(value + ": " + error);
                 });
+            }
+        }
+    }
+
+    private static String sendTogether(KafkaProducer<String, byte[]> producer, String topic, List<String> records) {
+        var acknowledged = new ConcurrentLinkedQueue<String>();
+        for (String record : records) {
+            String[] parts = (record + ":1").split(":");
+            String name = parts[0];
+            var value = new byte[Integer.parseInt(parts[1])];
+            new Random().nextBytes(value);
+            Long timestamp = name.startsWith("old") ? Long.valueOf(1) : null;
+            producer.send(new ProducerRecord<>(topic, null, timestamp, name.startsWith("keyless") ? null : name, value), (place, error) -> {
+                if (error == null) acknowledged.add(name);
+                else System.err.println(name + ": " + error);
+            });
+        }
+        producer.flush();
+        return String.join(" ", acknowledged);
+    }
+
+    private static void obey(Properties settings) throws IOException {
+        settings.put("group.id", "steps");
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new ByteArraySerializer());
+             var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+            for (String line; (line = INPUT.readLine()) != null; ) {
+                var words = List.of(line.split(" "));
+                try {
+                    String result = "";
+                    switch (words.get(0)) {
+                        case "init" -> producer.initTransactions();
+                        case "begin" -> producer.beginTransaction();
+                        case "commit" -> producer.commitTransaction();
+                        case "abort" -> producer.abortTransaction();
+                        case "offsets" -> producer.sendOffsetsToTransaction(
+                            Map.of(new TopicPartition(words.get(1), 0), new OffsetAndMetadata(0)), consumer.groupMetadata());
+                        default -> result = sendTogether(producer, words.get(1), words.subList(2, words.size()));
+                    }
+                    System.out.println("ok " + result);
+                } catch (KafkaException | IllegalStateException error) {
+                    System.out.println("error " + error);
+                }
             }
         }
     }

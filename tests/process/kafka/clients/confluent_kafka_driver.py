@@ -1,11 +1,12 @@
 """The driver for confluent-kafka, which contains librdkafka. README.md describes its interface."""
 
 import itertools
+import random
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 
 def report(error, message):
@@ -72,5 +73,29 @@ def transform(bootstrap, topic, output, *settings):
             messages = []
 
 
+def send_together(producer: Producer, topic: str, *records: str) -> list[str]:
+    acknowledged: list[str] = []
+    for record in records:
+        name, _, size = record.partition(":")
+        producer.produce(topic, key=None if name.startswith("keyless") else name, value=random.randbytes(int(size or 1)),
+                         timestamp=int(name.startswith("old")),
+                         on_delivery=lambda error, _, name=name: print(name, error, file=sys.stderr) if error else acknowledged.append(name))
+    producer.flush()
+    return acknowledged
+
+
+def obey(bootstrap: str, *settings: str) -> None:
+    producer = Producer({"bootstrap.servers": bootstrap} | dict(setting.split("=") for setting in settings))
+    consumer = Consumer({"group.id": "steps"})
+    steps = {"init": producer.init_transactions, "begin": producer.begin_transaction, "commit": producer.commit_transaction,
+             "abort": producer.abort_transaction, "send": lambda *arguments: send_together(producer, *arguments),
+             "offsets": lambda topic: producer.send_offsets_to_transaction([TopicPartition(topic, 0, 0)], consumer.consumer_group_metadata())}
+    for step, *arguments in map(str.split, sys.stdin):
+        try:
+            print("ok", *steps[step](*arguments) or [], flush=True)
+        except KafkaException as error:
+            print("error", error, flush=True)
+
+
 if __name__ == "__main__":
-    {"produce": produce, "consume": consume, "transform": transform}[sys.argv[1]](*sys.argv[2:])
+    {"produce": produce, "consume": consume, "transform": transform, "obey": obey}[sys.argv[1]](*sys.argv[2:])

@@ -19,15 +19,20 @@ func main() {
 		produce(os.Args[3])
 	} else if os.Args[1] == "transform" {
 		transform(os.Args[3], os.Args[4])
+	} else if os.Args[1] == "obey" {
+		obey()
 	} else {
 		consume(os.Args[3], os.Args[4])
 	}
 }
 
+func withCommonOptions(options ...kgo.Opt) []kgo.Opt {
+	return slices.Concat(options, login(), settings(), []kgo.Opt{kgo.SeedBrokers(strings.Split(os.Args[2], ",")...),
+		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil))})
+}
+
 func connect(options ...kgo.Opt) *kgo.Client {
-	options = append(options, login()...)
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(strings.Split(os.Args[2], ",")...),
-		kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))...)
+	client, err := kgo.NewClient(withCommonOptions(options...)...)
 	if err != nil {
 		log.Fatal(err)
 	}

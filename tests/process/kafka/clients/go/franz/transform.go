@@ -4,16 +4,14 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"os"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func transform(topic, output string) {
-	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(strings.Split(os.Args[2], ",")...), kgo.ConsumeTopics(topic),
+	session, err := kgo.NewGroupTransactSession(withCommonOptions(kgo.ConsumeTopics(topic),
 		kgo.ConsumerGroup(output), kgo.InstanceID(output), kgo.TransactionalID(output), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.DefaultProduceTopic(output), kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))
+		kgo.DefaultProduceTopic(output))...)
 	check(err)
 	ctx := context.Background()
 	for number := 1; ; number++ {

@@ -18,6 +18,7 @@
 #include "core/node/memory_budgets.h"
 #include "core/node/peer_settings.h"
 #include "core/node/reserving_disk.h"
+#include "core/node/spare_disk.h"
 #include "core/node/timing_disk.h"
 #include "core/partition/node_storage.h"
 #include "core/peer/cluster_id.h"
@@ -38,6 +39,7 @@ namespace {
 constexpr Duration STOP_PLAYING_TIMEOUT = seconds(2);
 // What a start itself may write: the epoch, a metadata snapshot, checkpoints.
 constexpr std::uint64_t START_FREE_BYTES_MIN = 1u << 20;
+constexpr Duration SPARE_REFILL_INTERVAL = milliseconds(500);
 
 Result<void> first_error(Result<void> earlier, Result<void> later) {
     return earlier.ok() ? std::move(later) : std::move(earlier);
@@ -61,14 +63,17 @@ StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets
 }
 
 // A start that fails half way through its repairs would leave another folder than it found.
-Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const BrokerOptions& options) {
+Result<void> check_space_to_start(Fiber& fiber, Disk& disk, const SpareFiles& spares,
+                                  const BrokerOptions& options) {
     DiskSpace space = MORTAR_TRY(disk.space(fiber));
     if (space.free_bytes < START_FREE_BYTES_MIN && disk.remove(fiber, RESERVE_PATH).ok()) {
         // XFS reports the space of a removed file only a moment later.
         space.free_bytes =
             std::max(MORTAR_TRY(disk.space(fiber)).free_bytes, options.reserve_bytes / 2);
     }
-    if (space.free_bytes >= START_FREE_BYTES_MIN) return {};
+    if (space.free_bytes >= START_FREE_BYTES_MIN ||
+        spares.largest_bytes(SpareFiles::Priority::ESSENTIAL) > 0)
+        return {};
     return make_error(ErrorCode::NO_SPACE,
                       "data_dir " + options.config.data_dir + ": " +
                           std::to_string(space.free_bytes) +
@@ -90,7 +95,8 @@ struct BrokerParts {
         : memory(divide_memory(options.config.memory_max_bytes)),
           timing_disk(env.disk, env.clock),
           bad_block_disk(env, timing_disk, std::bind_front(&BrokerParts::may_give_up_block, this)),
-          disk(bad_block_disk, options.reserve_bytes),
+          reserving_disk(bad_block_disk, options.reserve_bytes),
+          disk(reserving_disk, bad_block_disk, env.log),
           storage_env{env.clock, env.scheduler, env.net, disk, env.rng, env.log},
           storage(storage_env, storage_options(options, memory, catalog_listeners())),
           frame_budget(memory.unfinished_frame_bytes),
@@ -98,7 +104,7 @@ struct BrokerParts {
           keeping(env.scheduler),
           maintaining(env.scheduler),
           playing(env.scheduler) {
-        storage.journal().set_space_kept(disk.is_enabled());
+        storage.journal().set_space_kept(reserving_disk.is_enabled());
     }
 
     CatalogListeners catalog_listeners() {
@@ -115,6 +121,29 @@ struct BrokerParts {
         if (storage.is_loss_accepted()) return true;
         return path.starts_with("topics/") && links != nullptr && playing.size() > 0 &&
                replica->status().leader.has_value();
+    }
+
+    void on_space_sampled(SpaceSample sample) {
+        // The reserve file is released below this, and another program may take that space at any moment.
+        const bool is_full =
+            reserving_disk.is_enabled() && monitor->space()->free_bytes < RESERVE_BYTES_DEFAULT;
+        storage.journal().set_disk_full(is_full);
+        if (is_full) sample.preallocated_bytes = disk.preallocated_journal_bytes();
+        replica->on_space_sampled(sample);
+    }
+
+    bool is_disk_exhausted() const {
+        return reserving_disk.is_enabled() && monitor != nullptr && monitor->space() &&
+               disk.is_exhausted(*monitor->space());
+    }
+
+    void keep_spare_files(Fiber& fiber) {
+        do {
+            if (monitor->space() && storage.journal().is_enabled())
+                disk.spares().refill(fiber, *monitor->space());
+        } while (storage_env.scheduler
+                     .sleep_until(fiber, deadline_after(storage_env.clock, SPARE_REFILL_INTERVAL))
+                     .ok());
     }
 
     void end_revoked_connections() const {
@@ -134,7 +163,8 @@ struct BrokerParts {
     SecretKey peer_key{};
     TimingDisk timing_disk;
     BadBlockDisk bad_block_disk;
-    ReservingDisk disk;
+    ReservingDisk reserving_disk;
+    SpareDisk disk;
     Env storage_env;  // with that disk
     NodeStorage storage;
     std::unique_ptr<FormatConverter> converter;
@@ -208,12 +238,15 @@ Result<void> Broker::start(Fiber& fiber) {
     parts_->auth.token_digests = std::move(secrets.token_digests);
     parts_->peer_key = secrets.peer_key;
     MORTAR_TRY(env_.disk.make_folders(fiber, ""));
-    MORTAR_TRY(check_space_to_start(fiber, env_.disk, options_));
+    if (parts_->reserving_disk.is_enabled()) parts_->disk.spares().load(fiber);
+    MORTAR_TRY(check_space_to_start(fiber, env_.disk, parts_->disk.spares(), options_));
     parts_->folder = MORTAR_TRY(DataFolder::open(fiber, env_, options_.config, options_.is_dev));
     // Recovery repairs one part after the other: what would refuse the last must be found first.
     MORTAR_TRY(refuse_newer_formats(fiber, env_.disk));
     MORTAR_TRY(recover(fiber));
-    MORTAR_TRY(parts_->folder->sign(fiber));
+    // The process id in the lock file is only for people.
+    if (Result<void> noted = parts_->folder->sign(fiber); !noted.is(ErrorCode::NO_SPACE))
+        MORTAR_TRY(noted);
     if (options_.run_marker != nullptr) unclean_end_ = options_.run_marker->begin_run(fiber);
     return serve(fiber);
 }
@@ -320,9 +353,7 @@ void Broker::build_maintenance() {
     monitor.unwritten_bytes = [&storage] {
         return storage.journal().stats().live_bytes + 2 * storage.partitions()->unflushed_bytes();
     };
-    monitor.on_space_sampled = [this](const SpaceSample& space) {
-        parts_->replica->on_space_sampled(space);
-    };
+    monitor.on_space_sampled = std::bind_front(&BrokerParts::on_space_sampled, parts_.get());
     parts_->monitor = std::make_unique<DiskMonitor>(parts_->storage_env, std::move(monitor));
 }
 
@@ -336,6 +367,9 @@ void Broker::start_maintenance() {
     parts.maintaining.spawn("broker.progress",
                             [&parts](Fiber& fiber) { parts.storage.record_progress(fiber); });
     parts.maintaining.spawn("broker.disk", [&parts](Fiber& fiber) { parts.monitor->run(fiber); });
+    if (parts.reserving_disk.is_enabled())
+        parts.maintaining.spawn("broker.spares",
+                                [&parts](Fiber& fiber) { parts.keep_spare_files(fiber); });
 }
 
 void Broker::build_replica() {
@@ -343,6 +377,7 @@ void Broker::build_replica() {
     const Config& config = options_.config;
     LeaderOffice::Options office;
     office.message_cache_bytes = parts.memory.message_cache_bytes;
+    office.is_disk_exhausted = std::bind_front(&BrokerParts::is_disk_exhausted, &parts);
     office.compaction = options_.compaction;
     if (office.compaction.key_map_bytes == 0) {
         office.compaction.key_map_bytes = config.compaction_memory_bytes > 0

@@ -109,6 +109,10 @@ void Journal::request_cleaning() {
     if (is_enabled_) cleaner_->request();
 }
 
+void Journal::set_disk_full(bool is_full) {
+    if (!std::exchange(is_disk_full_, is_full) && is_full) request_cleaning();
+}
+
 std::uint64_t Journal::draw_cut_id() {
     return std::max<std::uint64_t>(cut_ids_->next(), 1);
 }
@@ -216,7 +220,7 @@ std::size_t Journal::take_round() {
         // A log's first records go to the journal, so that their loss is noticed if its directory disappears.
         const bool is_large =
             link.pending_bytes() >= options_.direct_bytes && link.durable().last > Sequence(0);
-        if (!is_usable || is_large) {
+        if (!is_usable || (is_large && !is_disk_full_)) {
             link.write_segment();
             continue;
         }
@@ -249,17 +253,23 @@ void Journal::commit_round(Fiber& fiber) {
         }
     });
     stats_.round_syncs.add(env_.clock.now() - began_at);
+    // A new file may have preallocated space, so the records get one more round.
+    is_repeating_round_ = is_space_kept_ && written.is(ErrorCode::NO_SPACE) && !is_repeating_round_;
     for (const Taken& taken : round_) {
         if (taken.link == nullptr) continue;
         taken.link->is_in_round_ = false;
         if (written.ok()) {
             taken.link->on_journaled(taken.section);
+        } else if (is_repeating_round_) {
+            enqueue(*taken.link);
         } else {
             taken.link->write_segment();
         }
     }
     round_.clear();
     progress_.notify_all();
+    // After a failure the logs write their segments.
+    if (is_repeating_round_) (void)roll(fiber);
     cleaner_->on_round();
 }
 

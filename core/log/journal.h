@@ -94,9 +94,12 @@ class Journal {
     // Whether the disk refuses writes as kept_space.h describes.
     bool is_space_kept() const { return is_space_kept_; }
     void set_space_kept(bool is_kept) { is_space_kept_ = is_kept; }
+    // On a full disk no log skips the journal, whose files may have preallocated space, while a refused segment write closes its log.
+    bool is_disk_full() const { return is_disk_full_; }
+    void set_disk_full(bool is_full);
 
     // --- for JournalLink
-    bool is_hot(const JournalLink& link) const { return hot_ == &link; }
+    bool is_hot(const JournalLink& link) const { return hot_ == &link && !is_disk_full_; }
     void on_appended(JournalLink& link, std::size_t bytes);
     void on_stored(const JournalLink& link);
     void on_detached(JournalLink& link);
@@ -136,6 +139,8 @@ class Journal {
     bool has_failed_round_ = false;  // since the last roll
     bool is_last_round_large_ = false;
     bool is_space_kept_ = false;
+    bool is_disk_full_ = false;
+    bool is_repeating_round_ = false;  // the last one found no space
     JournalStats stats_;
 
     std::deque<JournalLink*> queue_;  // logs with records for the next round

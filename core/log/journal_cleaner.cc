@@ -65,7 +65,8 @@ void JournalCleaner::on_round() {
 
 void JournalCleaner::on_appended(JournalLink& link, std::size_t bytes) {
     pacer_.on_appended(bytes);
-    if (link.deferred_bytes() >= journal_.options_.write_back_bytes && take_turn(link))
+    if (link.deferred_bytes() >= journal_.options_.write_back_bytes && !journal_.is_disk_full() &&
+        take_turn(link))
         link.write_segment();
 }
 
@@ -120,7 +121,12 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
         env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(write_back(fiber));
         env_.scheduler.yield_if_due(fiber);
-        MORTAR_TRY(carry_backlog(fiber));
+        const Result<void> carried = carry_backlog(fiber);
+        // Recovery copies a segment's last batch unless the manifest covers it, and would find no room for that.
+        if (carried.is(ErrorCode::NO_SPACE) && journal_.is_disk_full() && !pass_->has_saved)
+            pass_->has_saved =
+                journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number()).ok();
+        MORTAR_TRY(carried);
     }
     env_.scheduler.yield_if_due(fiber);
     MORTAR_TRY(journal_.table_.save(fiber, pass_->first_file, journal_.file_->number()));
@@ -229,7 +235,11 @@ bool JournalCleaner::keep_writing(const Target& target) {
     JournalLink* link = owing(target);
     if (link == nullptr) return false;
     if (!link->is_deferred(target.through)) return true;
-    if (!take_segment_space(space_, target.log, link->deferred_bytes(), journal_.is_space_kept())) {
+    // The last free space is the released reserve, which another program may take at any moment.
+    const bool must_wait =
+        journal_.is_disk_full() && target.log.topic_id != KEPT_SPACE_LEDGER_TOPIC;
+    if (must_wait ||
+        !take_segment_space(space_, target.log, link->deferred_bytes(), journal_.is_space_kept())) {
         MORTAR_SOMETIMES(true, "journal: a write-back waits for space");
         pass_->lacks_space = true;
         return false;

@@ -44,6 +44,7 @@ class JournalCleaner {
         std::vector<Target> targets;
         bool has_carried = false;  // so a retry does not copy the backlog again
         bool lacks_space = false;  // the last write-back left out a log
+        bool has_saved = false;    // the manifest, although the pass waits for space
     };
 
     bool is_urgent() const;

@@ -36,6 +36,11 @@ std::uint64_t JournalLink::pending_bytes() const {
     return writer_.appended_mark() - std::max(durable_mark_, writer_.flushed_mark());
 }
 
+Sequence JournalLink::record_start(Sequence sequence) const {
+    const std::size_t count = count_through(Sequence(sequence.value - 1));
+    return (count == 0 ? stored() : unstored_[count - 1].end).last.next();
+}
+
 void JournalLink::attach(const LogProgress& progress) {
     MORTAR_ASSERT(unstored_.empty() && progress.stored.last <= progress.durable.last);
     progress_ = progress;

@@ -7,6 +7,7 @@
 
 #include <functional>
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "core/log/checkpoint_budget.h"
@@ -19,6 +20,13 @@ class Journal;
 
 class JournalLink {
   public:
+    struct Unstored {
+        ByteSpan bytes;
+        std::shared_ptr<WriteChunk> chunk;
+        LogEnd end;
+        std::uint64_t mark = 0;
+    };
+
     // journal may be null. on_durable is called when the journal has advanced durable().
     // writes_blocks: see LogOptions.
     JournalLink(Journal* journal, PartitionKey log, LogWriter& writer,
@@ -38,6 +46,12 @@ class JournalLink {
     const LogEnd& durable() const { return progress_.durable; }
     // Appended and not durable.
     std::uint64_t pending_bytes() const;
+    // The records after stored(), from the one that covers this sequence on. Empty without a journal.
+    std::span<const Unstored> unstored_from(Sequence sequence) const {
+        return std::span(unstored_).subspan(count_through(Sequence(sequence.value - 1)));
+    }
+    // The first sequence of that record.
+    Sequence record_start(Sequence sequence) const;
     // The log is intact. It is about to append the records after `stored` again, which the journal has.
     void attach(const LogProgress& progress);
     // The log is corrupt and ends at `readable`. The journal keeps its records for the next open.
@@ -72,12 +86,6 @@ class JournalLink {
 
   private:
     friend class Journal;
-    struct Unstored {
-        ByteSpan bytes;
-        std::shared_ptr<WriteChunk> chunk;
-        LogEnd end;
-        std::uint64_t mark = 0;
-    };
 
     // How many of unstored_ end at or before this sequence.
     std::size_t count_through(Sequence last) const;

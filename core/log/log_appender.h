@@ -38,6 +38,7 @@ class LogAppender {
     LogEnd claimed_end() const { return status_.claimed_end().value_or(last_); }
     const KnownSynced& known_synced() const { return known_synced_; }
     const TailCache& cache() const { return cache_; }
+    const JournalLink& link() const { return link_; }
 
     Result<Sequence> append(const Record& record);
     Result<void> append_bytes(ByteSpan records,

@@ -5,8 +5,38 @@
 #include <type_traits>
 
 namespace mortar {
+namespace {
 
-// From the tail cache, or else from the segment once the record is stored there.
+void add_unstored(RecordBatch& batch, const Record& record, const JournalLink::Unstored& unstored) {
+    batch.add(record, unstored.chunk, unstored.chunk->capacity);
+}
+
+void add_unstored(RecordBytes& batch, const Record& record, const JournalLink::Unstored& unstored) {
+    batch.add(record.sequence, record.last(), unstored.bytes, unstored.chunk);
+}
+
+}  // namespace
+
+// These records are in memory until their write-back, for which a full disk has no room.
+template <class Batch>
+Result<Batch> LogReader::read_unstored(Sequence from, Sequence through, std::uint64_t max_bytes) {
+    Batch batch;
+    std::uint64_t bytes = 0;
+    for (const JournalLink::Unstored& unstored : appender_.link().unstored_from(from)) {
+        const Result<Record> record = parse_record(unstored.bytes);
+        if (!record.ok() && bytes > 0) break;
+        if (!record.ok()) {
+            mark_corrupt(appender_.link().record_start(from), record.error());
+            return record.error();
+        }
+        add_unstored(batch, *record, unstored);
+        bytes += unstored.bytes.size();
+        if (unstored.end.last >= through || bytes >= max_bytes) break;
+    }
+    return batch;
+}
+
+// From the tail cache, from the records that await their write-back, or from the segment.
 template <class Batch, class ReadCached>
 Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
                                  std::uint64_t max_bytes, const ReadCached& read_cached,
@@ -27,6 +57,8 @@ Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
             // Recovery read nothing after the corruption.
             if (status_.claimed_end())
                 return make_error(ErrorCode::CHECKSUM_MISMATCH, status_.name());
+            if (!status_.failure() && !appender_.link().unstored_from(from).empty())
+                return read_unstored<Batch>(from, through, max_bytes);
             MORTAR_TRY(appender_.wait_for_write_back(fiber));
             continue;
         }

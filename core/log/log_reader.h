@@ -1,4 +1,4 @@
-// LogReader reads a log's records, from the tail cache or the segments, while the log is appended to, trimmed and truncated.
+// LogReader reads a log's records, from memory or the segments, while the log is appended to, trimmed and truncated.
 // It tells what those do to a file from corruption, which it reports to LogStatus.
 // Errors:   as the functions of PartitionLog with the same names.
 // Suspends: what takes Fiber&. It takes no lock, so it looks at the segment list again after each suspension.
@@ -37,6 +37,8 @@ class LogReader {
     Result<Batch> read_as(Fiber& fiber, Sequence from, Sequence through, std::uint64_t max_bytes,
                           const ReadCached& read_cached,
                           Result<Batch> (Segment::*stored)(Fiber&, const SegmentRead&));
+    template <class Batch>
+    Result<Batch> read_unstored(Sequence from, Sequence through, std::uint64_t max_bytes);
     bool is_readable(Fiber& fiber, Sequence sequence);
     void reopen_if_readable(Fiber& fiber, Sequence corrupt_from);
     Result<void> scrub_head(Fiber& fiber, Segment& segment);

@@ -33,6 +33,9 @@ bool makes_room(const MutationBody& body) {
         return source_of_companion(topic->name).has_value();
     return std::holds_alternative<TopicDeleted>(body) ||
            std::holds_alternative<GroupDeleted>(body) || std::holds_alternative<GroupMoved>(body) ||
+           std::holds_alternative<GroupCreated>(body) ||
+           std::holds_alternative<MemberJoined>(body) ||
+           std::holds_alternative<MembersJoined>(body) ||
            std::holds_alternative<MembersLeft>(body) ||
            std::holds_alternative<PartitionsReleased>(body) ||
            std::holds_alternative<TargetsChanged>(body) ||

@@ -114,6 +114,11 @@ Result<void> MetadataStore::append(Fiber& fiber, const MetadataRecord& record) {
     MORTAR_ASSERT(mutex_.is_locked() && !status_.failure());
     // At most one record can be torn.
     MORTAR_ASSERT(record.sequence() == state_.flushed().next());
+    Result<void> appended = files_.append(fiber, *record.bytes);
+    if (!appended.is(ErrorCode::NO_SPACE)) return appended;
+    // A full disk lets no file grow, but a new one may get the space of a spare file.
+    MORTAR_TRY(undo_append(fiber));
+    MORTAR_TRY(write_generation(fiber, last()));
     return files_.append(fiber, *record.bytes);
 }
 

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::string_view TOPICS = "topics";
 constexpr std::string_view ROOT_NAMES[] = {"LOCK",     "auth",    "identity", "journal",
-                                           "metadata", "replica", "topics"};
+                                           "metadata", "replica", "spare",    "topics"};
 // An empty directory among those of the topics, whose ids start at 1.
 constexpr TopicId GROWTH_MARKER{0};
 

@@ -329,13 +329,15 @@ Result<void> PartitionTable::close(Fiber& fiber) {
         MORTAR_TRY(removed_.wait(fiber));
     Result<void> first_failure;
     std::size_t written_count = 0;
+    const Journal* journal = opener_.options().journal;
+    const bool is_disk_full = journal != nullptr && journal->is_disk_full();
     for (const PartitionSets* sets : {&sets_, &retired_}) {
         for (const auto& [first, set] : *sets) {
             for (const std::unique_ptr<Partition>& partition : set.partitions) {
                 env_.scheduler.yield_if_due(fiber);
                 if (partition->has_log_ended()) continue;
                 if (partition->end().last > Sequence(0) &&
-                    ++written_count > CLOSING_WRITE_BACKS_MAX)
+                    (++written_count > CLOSING_WRITE_BACKS_MAX || is_disk_full))
                     partition->log().skip_write_back();
                 Result<void> closed = close_for_shutdown(fiber, *partition);
                 if (!closed.ok() && first_failure.ok()) first_failure = std::move(closed);

@@ -28,6 +28,18 @@ void check_trimmed_ends(const Catalog& catalog, PartitionTable& partitions) {
     }
 }
 
+// Each of these adds to the delivery ledger or to the metadata, without a bound.
+bool is_group_work(wire::Op op) {
+    return op == wire::Op::SUB || op == wire::Op::PULL || op == wire::Op::ACK ||
+           op == wire::Op::NACK;
+}
+
+Error disk_exhausted() {
+    return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
+                      "the leader's disk has no room even for the progress of groups: free some "
+                      "space, or read without a group");
+}
+
 }  // namespace
 
 LeaderOffice::LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions,
@@ -87,7 +99,9 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     Publisher::Term term;
     term.leader_epoch = leader_epoch;
     term.has_peers = !replica_->is_single();
-    term.check_append = [this](const Partition& log) { return replica_->check_append(log); };
+    term.check_append = [this](const Partition& log) {
+        return options_.is_disk_exhausted() ? disk_exhausted() : replica_->check_append(log);
+    };
     term.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
     term.check_lease = delivery.check_lease;
     term.is_writable = [this] { return replica_->is_writable(); };
@@ -258,6 +272,7 @@ Result<void> LeaderOffice::check(wire::Op op) const {
     MORTAR_TRY(op == wire::Op::PUB ? replica_->check_publish()
                : settles           ? replica_->check_settle()
                                    : replica_->check_lease());
+    if (is_group_work(op) && options_.is_disk_exhausted()) return disk_exhausted();
     if (door_ != nullptr) return {};
     return make_error(ErrorCode::STALE_LEADER_EPOCH, "leader unknown epoch=0");
 }

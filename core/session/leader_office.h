@@ -34,6 +34,8 @@ class LeaderOffice final : public Office, public Gate {
         std::uint16_t format_max = 1;      // to which an upgrade raises it
         std::size_t message_cache_bytes = MESSAGE_CACHE_BYTES;
         CompactionOptions compaction = {};
+        // True while a further record might close its log for lack of space, and so end the term.
+        std::function<bool()> is_disk_exhausted = [] { return false; };
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);

@@ -380,6 +380,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "run: a new cluster is saturated", "retention must keep up"},
         {THREE, "log: it is trimmed during a checkpoint", "the checkpoint waits for a commit"},
         {THREE, "journal: a write-back waits for space", "its log stays open"},
+        {THREE, "disk: a spare file takes the place of a new one", "no space is free"},
         {THREE, "windows: a checkpoint does not save them", "reading the records costs less"},
         {BOTH, "windows: taken from the start file", "deduplication outlives the trimmed records"},
 

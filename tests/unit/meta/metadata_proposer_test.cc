@@ -95,15 +95,17 @@ TEST_F(MetadataProposerTest, closes_its_window_when_commits_are_slow) {
     EXPECT_EQ(log->proposal_window(), 1u);
 }
 
-TEST_F(MetadataProposerTest, refuses_a_join_on_a_full_disk_although_another_is_in_flight) {
+TEST_F(MetadataProposerTest, a_join_on_a_full_disk_waits_for_the_one_in_flight) {
     join(1);
     EXPECT_EQ(uncommitted(), 1u);
     node.disk().faults().capacity_bytes = METADATA_SPACE_RESERVE_BYTES;
     join(2);
     EXPECT_EQ(uncommitted(), 1u);
     commit();
+    EXPECT_EQ(uncommitted(), 1u);
+    commit();
     EXPECT_EQ(uncommitted(), 0u);
-    EXPECT_EQ(committed_count, 1);
+    EXPECT_EQ(committed_count, 2);
 }
 
 }  // namespace

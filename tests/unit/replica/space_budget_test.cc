@@ -34,4 +34,13 @@ TEST(SpaceBudget, an_election_may_use_the_reserve_but_not_the_last_of_it) {
     EXPECT_FALSE(budget.may_fetch(MESSAGES));
 }
 
+TEST(SpaceBudget, an_election_may_use_what_the_journal_has_preallocated) {
+    SpaceBudget budget([] { return true; }, nullptr);
+    budget.on_sample({.preallocated_bytes = 2 * MIB});
+    EXPECT_FALSE(budget.may_append(MESSAGES));
+    EXPECT_TRUE(budget.may_fetch(MESSAGES, MIB));
+    budget.on_accepted(MIB);
+    EXPECT_FALSE(budget.may_fetch(MESSAGES, MIB));
+}
+
 }  // namespace mortar::space_budget_test

@@ -4,6 +4,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/import/range_validation.h"
+#include "core/meta/authorization.h"
 
 namespace mortar {
 namespace {
@@ -131,6 +132,7 @@ Result<ImportedRange> ImportHandler::admit(Fiber& fiber, const wire::MirrorRange
     imported.latest_event_unix_ms = MORTAR_TRY(validate(fiber, range, deadline));
     MORTAR_TRY(
         parts_.publisher.wait_for_turn(fiber, range.key, {imported.stored_bytes()}, deadline));
+    MORTAR_TRY(check_authorization(parts_.metadata, fiber));
     MORTAR_TRY(parts_.check_publish());
     MORTAR_TRY(mirrors_.check_open(range.key.topic_id));
     return imported;

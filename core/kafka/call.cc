@@ -14,6 +14,11 @@ std::string_view denied_action(Right right) {
     return right == Right::CREATE ? "create topic" : "administer topic";
 }
 
+bool is_granted(const Access& access, Right right, ResourceKind kind, std::string_view name) {
+    if (right == Right::CREATE && access.may(right, ResourceKind::CLUSTER)) return true;
+    return access.may(right, kind, name);
+}
+
 }  // namespace
 
 // librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
@@ -54,16 +59,33 @@ const UserRights* Call::user() const {
 }
 
 bool Call::has_right(Right right, std::string_view native_name) const {
-    if (right == Right::CREATE && access.may(right, ResourceKind::CLUSTER)) return true;
-    return access.may(right, ResourceKind::TOPIC, native_name);
+    return is_granted(access, right, ResourceKind::TOPIC, native_name);
+}
+
+bool Call::claim_right(Right right, ResourceKind kind, std::string_view name) const {
+    if (!is_granted(access, right, kind, name)) return false;
+    // A token's permissions never change.
+    if (user() == nullptr) return true;
+    Grant grant{right, kind, std::string(name)};
+    if (grants.empty() || grants.back() != grant) grants.push_back(std::move(grant));
+    return true;
+}
+
+bool Call::has_lost_right() const {
+    return std::ranges::any_of(grants, [this](const Grant& grant) {
+        return !is_granted(access, grant.right, grant.kind, grant.name);
+    });
 }
 
 bool Call::require(Right right, std::string_view native_name) const {
-    return access.require(has_right(right, native_name), denied_action(right), native_name).ok();
+    return access
+        .require(claim_right(right, ResourceKind::TOPIC, native_name), denied_action(right),
+                 native_name)
+        .ok();
 }
 
 Status Call::require_on_cluster(Right right, std::string_view action) const {
-    const Result<void> allowed = access.require(access.may(right, ResourceKind::CLUSTER), action);
+    const Result<void> allowed = access.require(claim_right(right, ResourceKind::CLUSTER), action);
     if (allowed.ok()) return {};
     return {Code::CLUSTER_AUTHORIZATION_FAILED, allowed.error().detail};
 }
@@ -126,7 +148,7 @@ Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {
 
 Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLog::Use use,
                                    std::string_view member_id) const {
-    if (!access.require(has_group_right(right, group), "use group", group).ok())
+    if (!access.require(claim_right(right, ResourceKind::GROUP, group), "use group", group).ok())
         return {Code::GROUP_AUTHORIZATION_FAILED};
     OpenedGroup opened = open_coordinator(use);
     if (opened.code != Code::NONE) return opened;

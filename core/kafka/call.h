@@ -35,9 +35,17 @@ struct FoundTopic {
 };
 
 struct Call {
+    struct Grant {
+        Right right;
+        ResourceKind kind;
+        std::string name;
+        bool operator==(const Grant&) const = default;
+    };
+
     Fiber& fiber;
     Node& node;
     Access& access;
+    const Requester& requester;
     OutboxBudget& memory;
     const std::shared_ptr<FailedBatches>& failed_batches;
     FetchSession& fetch_session;
@@ -53,6 +61,10 @@ struct Call {
     std::string refusal = {};
     // Set by a request that shows which group the client is in; empty if it is in none.
     std::optional<std::string_view> member_of = {};
+    // From then on, the connection stays open for the response even if the password is revoked.
+    bool changes_own_password = false;
+    // What a user's ACLs have allowed this request to do.
+    mutable std::vector<Grant> grants = {};
 
     // The nodes that this client can reach, and the leader if it is one of them.
     std::vector<BrokerAddress> brokers() const;
@@ -63,7 +75,11 @@ struct Call {
     // Null unless the client is a SCRAM user.
     const UserRights* user() const;
     bool has_right(Right right, std::string_view native_name) const;
-    // The same, but a denial is logged.
+    // Whether the client has a right that the request depends on until it ends. The `require` and `open` functions use it.
+    bool claim_right(Right right, ResourceKind kind, std::string_view name = {}) const;
+    // Whether a change of the ACLs has taken such a right away.
+    bool has_lost_right() const;
+    // It claims a right on a topic, and logs a denial.
     bool require(Right right, std::string_view native_name) const;
     // CLUSTER_AUTHORIZATION_FAILED.
     Status require_on_cluster(Right right, std::string_view action) const;

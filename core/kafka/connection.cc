@@ -3,6 +3,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/shown_name.h"
+#include "core/meta/authorization.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/session/request_reader.h"
@@ -14,6 +15,14 @@ namespace {
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
 constexpr Duration ANNOUNCED_OFFSETS_PATIENCE = seconds(2);
 constexpr const char* REVOKED_REASON = "its token was revoked, or its password changed or deleted";
+constexpr const char* LOST_RIGHT_REASON =
+    "a change of the ACLs has denied a request that was under way";
+
+// These requests get an error code instead of being cut off. A fetch checks its topics again before it responds. The leader checks
+// each change of ACLs, and an administrator that gives up its own right must get the response.
+bool survives_acl_changes(ApiKey key) {
+    return key == ApiKey::FETCH || key == ApiKey::CREATE_ACLS || key == ApiKey::DELETE_ACLS;
+}
 
 }  // namespace
 
@@ -58,9 +67,15 @@ void Connection::abort() {
 }
 
 void Connection::end_if_revoked() {
-    if (alters_credentials_) return;
-    if (outbox_.is_finished() || !login_.is_revoked()) return;
-    log_.warn("kafka_connection_closed", peer_, REVOKED_REASON);
+    if (login_.is_revoked()) {
+        revocation_ = REVOKED_REASON;
+    } else if (call_ != nullptr && watches_acls_ && call_->has_lost_right()) {
+        revocation_ = LOST_RIGHT_REASON;
+    } else {
+        return;
+    }
+    if (outbox_.is_finished() || (call_ != nullptr && call_->changes_own_password)) return;
+    log_.warn("kafka_connection_closed", peer_, revocation_);
     abort();
 }
 
@@ -228,13 +243,29 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
     Access& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
-    Call call{fiber,          node_,       access,          shared_.outbox_budget, failed_batches_,
-              fetch_session_, read_ahead_, request.version, request.client_id,     host,
-              listener_,      response,    connected_at_};
-    alters_credentials_ = request.api->key == ApiKey::ALTER_USER_SCRAM_CREDENTIALS;
+    Call call{fiber,
+              node_,
+              access,
+              login_.requester(),
+              shared_.outbox_budget,
+              failed_batches_,
+              fetch_session_,
+              read_ahead_,
+              request.version,
+              request.client_id,
+              host,
+              listener_,
+              response,
+              connected_at_};
+    const Authorization authorization(node_.metadata, fiber, [this]() -> Result<void> {
+        if (revocation_ == nullptr) return {};
+        return make_error(ErrorCode::NOT_AUTHORIZED, revocation_);
+    });
+    call_ = &call;
+    watches_acls_ = !survives_acl_changes(request.api->key);
     dispatch(call, request);
-    if (std::exchange(alters_credentials_, false) && login_.is_revoked())
-        return make_error(ErrorCode::AUTH_FAILED, REVOKED_REASON);
+    call_ = nullptr;
+    if (revocation_ != nullptr) return make_error(ErrorCode::AUTH_FAILED, revocation_);
     if (request.api->key == ApiKey::ADD_OFFSETS_TO_TXN)
         announcing_id_ = request.as<AddOffsetsToTxnRequest>().claim.id;
     if (request.api->key == ApiKey::TXN_OFFSET_COMMIT || request.api->key == ApiKey::END_TXN)

@@ -14,6 +14,8 @@
 
 namespace mortar::kafka {
 
+struct Call;
+
 class Connection {
   public:
     Connection(Node& node, const SessionContext& context, SessionShared& shared, RefusalLog& log,
@@ -23,6 +25,7 @@ class Connection {
     // Reads no further, and closes after the outstanding responses.
     void stop();
     void abort();
+    // Closes it if its token or password is revoked, or if its current request has lost a right that it depends on.
     void end_if_revoked();
     // Nothing until its first request after the login.
     std::optional<ClientStatus> status() const;
@@ -65,8 +68,9 @@ class Connection {
     std::string member_of_;  // as shown_name gives it
     Group reading_;
     bool is_stopped_ = false;
-    // A user that changes its own password gets the response before it is disconnected.
-    bool alters_credentials_ = false;
+    const Call* call_ = nullptr;        // while its handler runs
+    bool watches_acls_ = false;         // for that call
+    const char* revocation_ = nullptr;  // why the client may do nothing more on this connection
 };
 
 }  // namespace mortar::kafka

@@ -1,6 +1,8 @@
 #include "core/kafka/controller.h"
 
 #include "core/fiber/deadline.h"
+#include "core/kafka/requester.h"
+#include "core/meta/authorization.h"
 
 namespace mortar::kafka {
 namespace {
@@ -75,16 +77,19 @@ Result<std::vector<NodeId>> Controller::catch_up(Fiber& fiber) {
     }
 }
 
-Result<void> Controller::create_topic(Fiber& fiber, const std::string& topic) {
-    const CallOutcome outcome =
-        MORTAR_TRY(run(fiber, leader_or_self(), CreateByUse{topic}, CHANGE_TIMEOUT_MIN));
+Result<void> Controller::create_topic(Fiber& fiber, const Requester& requester,
+                                      const std::string& topic) {
+    const CallOutcome outcome = MORTAR_TRY(change(fiber, requester, CreateByUse{topic}));
     return await_catalog(fiber, outcome.last_mutation);
 }
 
 // It does not wait for this node's catalog, because the client's next request catches up first.
-Result<CallOutcome> Controller::change(Fiber& fiber, const ControllerCall& call, Duration timeout) {
+Result<CallOutcome> Controller::change(Fiber& fiber, const Requester& requester,
+                                       const ControllerCall& call, Duration timeout) {
+    // Only this node knows its file tokens, and a leader of an older release checks nobody.
+    MORTAR_TRY(check_authorization(node_.metadata, fiber));
     return run(fiber, leader_or_self(), call,
-               std::clamp(timeout, CHANGE_TIMEOUT_MIN, CHANGE_TIMEOUT_MAX));
+               std::clamp(timeout, CHANGE_TIMEOUT_MIN, CHANGE_TIMEOUT_MAX), requester);
 }
 
 Result<MutationId> Controller::log_end_of(Fiber& fiber, NodeId node) {
@@ -92,8 +97,8 @@ Result<MutationId> Controller::log_end_of(Fiber& fiber, NodeId node) {
 }
 
 Result<CallOutcome> Controller::run(Fiber& fiber, NodeId node, const ControllerCall& call,
-                                    Duration timeout) {
-    if (node == self_) return run_here(fiber, call);
+                                    Duration timeout, const Requester& requester) {
+    if (node == self_) return run_here(fiber, call, requester);
     const std::optional<std::uint16_t> version = brokers_.peer_version(node);
     if (!version) {
         return make_error(ErrorCode::QUORUM_LOST,
@@ -103,16 +108,19 @@ Result<CallOutcome> Controller::run(Fiber& fiber, NodeId node, const ControllerC
     if (*version < peer_version_of(call))
         return make_error(ErrorCode::STALE_LEADER_EPOCH, "the leader runs an older release");
     const std::uint64_t call_id = next_call_id_++;
-    if (!brokers_.send_call(node, encode_call(call_id, call))) return leader_silent();
+    if (!brokers_.send_call(node, encode_call(call_id, call, requester))) return leader_silent();
     Result<CallOutcome> outcome = await_outcome(fiber, node, call_id, timeout);
     calls_.erase(call_id);
     return outcome;
 }
 
-Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& call) {
+Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& call,
+                                         const Requester& requester) {
     if (std::holds_alternative<ReportLogEnd>(call))
         return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
+    const Authorization authorization(
+        node_.metadata, fiber, [&] { return check_requester(node_.metadata, requester, call); });
     const TopicReceipt topic =
         MORTAR_TRY(carry_out(fiber, *term, node_.metadata, call, default_partition_count_));
     CallOutcome outcome{node_.metadata.catalog().last_mutation(), {self_}, topic};
@@ -160,8 +168,9 @@ Result<void> Controller::on_call(NodeId from, ByteSpan bytes) {
         respond(make_error(ErrorCode::BACKPRESSURE, "the leader is busy: retry"));
         return {};
     }
-    serving_.spawn("kafka.call", [this, respond, call = std::move(*message.call)](Fiber& fiber) {
-        respond(run_here(fiber, call));
+    serving_.spawn("kafka.call", [this, respond, call = std::move(*message.call),
+                                  requester = std::move(message.requester)](Fiber& fiber) {
+        respond(run_here(fiber, call, requester));
     });
     return {};
 }

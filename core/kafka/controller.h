@@ -1,8 +1,8 @@
 // Controller carries out on the leader what Kafka clients may ask of any node: reading current metadata, and changing topics,
 // users and ACLs.
 // A follower calls the leader, and then waits until its own catalog is as recent as the leader's was.
-// The caller checks permissions.
-// Errors:   those of Gate::check and TopicAdmin; QUORUM_LOST if the leader does not respond, which leaves the outcome unknown.
+// The caller checks permissions. They may be revoked while a change waits or travels, so the leader checks them again.
+// Errors:   those of Gate::check, TopicAdmin and check_requester; QUORUM_LOST if the leader does not respond, which leaves the outcome unknown.
 // Suspends: what takes Fiber&.
 #pragma once
 
@@ -21,9 +21,10 @@ class Controller {
     // It waits for an election, because some clients retry only three times, and kcat exits when every node has refused it.
     Result<std::vector<NodeId>> catch_up(Fiber& fiber);
     // With the default settings, unless it exists. It takes a native name.
-    Result<void> create_topic(Fiber& fiber, const std::string& topic);
+    Result<void> create_topic(Fiber& fiber, const Requester& requester, const std::string& topic);
     // timeout: how long the client waits. STALE_LEADER_EPOCH if the leader is too old for the call.
-    Result<CallOutcome> change(Fiber& fiber, const ControllerCall& call, Duration timeout = {});
+    Result<CallOutcome> change(Fiber& fiber, const Requester& requester, const ControllerCall& call,
+                               Duration timeout = {});
     // The last record in that node's metadata log.
     Result<MutationId> log_end_of(Fiber& fiber, NodeId node);
 
@@ -33,9 +34,10 @@ class Controller {
 
   private:
     NodeId leader_or_self() const { return node_.replica.status().leader.value_or(self_); }
-    Result<CallOutcome> run(Fiber& fiber, NodeId node, const ControllerCall& call,
-                            Duration timeout);
-    Result<CallOutcome> run_here(Fiber& fiber, const ControllerCall& call);
+    Result<CallOutcome> run(Fiber& fiber, NodeId node, const ControllerCall& call, Duration timeout,
+                            const Requester& requester = {});
+    Result<CallOutcome> run_here(Fiber& fiber, const ControllerCall& call,
+                                 const Requester& requester);
     Result<CallOutcome> await_outcome(Fiber& fiber, NodeId node, std::uint64_t call_id,
                                       Duration timeout);
     Result<void> await_catalog(Fiber& fiber, MutationId mutation_id);

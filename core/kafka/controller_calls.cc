@@ -7,6 +7,8 @@ namespace mortar::kafka {
 namespace {
 
 constexpr std::uint8_t OUTCOME_NUMBER = 0;
+constexpr std::uint8_t TOKEN_REQUESTER = 1;
+constexpr std::uint8_t USER_REQUESTER = 2;
 
 struct CallWriter {
     ByteWriter out;
@@ -42,6 +44,19 @@ struct CallWriter {
     void operator()(const ReportLogEnd&) {}
     void operator()(const CredentialChanged& call) { call.encode(out); }
     void operator()(const AclsChanged& call) { call.encode(out); }
+
+    void operator()(const std::monostate&) {}
+    void operator()(const TokenRequester& token) {
+        out.u8(TOKEN_REQUESTER);
+        out.id(token.token_id);
+    }
+    void operator()(const UserRequester& user) {
+        out.u8(USER_REQUESTER);
+        put_name(out, user.name);
+        put_name(out, user.peer);
+        out.u8(static_cast<std::uint8_t>(user.function));
+        put_name(out, as_string_view(user.stored_key));
+    }
 
     void operator()(const SettingChanges& changes) {
         MORTAR_ASSERT(changes.list.size() <= UINT16_MAX);
@@ -103,6 +118,16 @@ std::optional<ControllerCall> read_call(ByteReader& in, std::uint8_t number) {
     }
 }
 
+Result<Requester> read_requester(ByteReader& in) {
+    if (in.remaining() == 0) return Requester();
+    const std::uint8_t kind = in.u8();
+    if (kind == TOKEN_REQUESTER) return Requester(TokenRequester{in.id<MutationId>()});
+    if (kind != USER_REQUESTER) return malformed_call();
+    UserRequester user{take_name(in), take_name(in), HashFunction{in.u8()}, {}};
+    ByteWriter(user.stored_key).bytes(as_byte_span(take_name(in)));
+    return Requester(std::move(user));
+}
+
 Result<CallOutcome> read_outcome(ByteReader& in) {
     if (in.u8() == 0) {
         const ErrorInfo* known = find_error(in.u16());
@@ -123,12 +148,14 @@ std::uint16_t peer_version_of(const ControllerCall& call) {
     return call.index() < 3 ? peer::PEER_VERSION_OF_KAFKA : peer::PEER_VERSION_OF_TOPIC_CHANGES;
 }
 
-ByteVector encode_call(std::uint64_t call_id, const ControllerCall& call) {
+ByteVector encode_call(std::uint64_t call_id, const ControllerCall& call,
+                       const Requester& requester) {
     ByteVector bytes;
     CallWriter writer{ByteWriter(bytes)};
     writer.out.u8(static_cast<std::uint8_t>(call.index() + 1));
     writer.out.u64(call_id);
     std::visit(writer, call);
+    std::visit(writer, requester);
     return bytes;
 }
 
@@ -165,6 +192,7 @@ Result<ControllerMessage> decode_controller_message(ByteSpan bytes) {
     } else {
         message.call = read_call(in, number);
         if (!message.call) return malformed_call();
+        message.requester = MORTAR_TRY(read_requester(in));
     }
     if (in.failed()) return malformed_call();
     return message;

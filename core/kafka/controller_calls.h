@@ -28,6 +28,19 @@ using ControllerCall =
     std::variant<CatchUp, CreateByUse, SetRetention, TopicCreation, TopicConfiguration, TopicGrowth,
                  TopicDeletion, ReportLogEnd, CredentialChanged, AclsChanged>;
 
+struct TokenRequester {
+    MutationId token_id;
+};
+struct UserRequester {
+    std::string name;
+    std::string peer;  // its address
+    HashFunction function = HashFunction::SHA_256;
+    ByteVector stored_key;  // of the credential with which it logged in
+};
+// The client for which a call is made. Nothing for a client without a named token or a user, and from an older release. It follows
+// the call, where older releases ignore it.
+using Requester = std::variant<std::monostate, TokenRequester, UserRequester>;
+
 // The lowest version of the peer protocol that has it.
 std::uint16_t peer_version_of(const ControllerCall& call);
 
@@ -42,9 +55,11 @@ struct ControllerMessage {
     std::uint64_t call_id = 0;
     std::optional<ControllerCall> call = {};
     std::optional<Result<CallOutcome>> outcome = {};
+    Requester requester = {};  // of the call
 };
 
-ByteVector encode_call(std::uint64_t call_id, const ControllerCall& call);
+ByteVector encode_call(std::uint64_t call_id, const ControllerCall& call,
+                       const Requester& requester = {});
 ByteVector encode_outcome(std::uint64_t call_id, const Result<CallOutcome>& outcome);
 Result<ControllerMessage> decode_controller_message(ByteSpan bytes);
 

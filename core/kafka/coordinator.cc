@@ -7,6 +7,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/group_rights.h"
 #include "core/kafka/shown_name.h"
+#include "core/meta/authorization.h"
 
 namespace mortar::kafka {
 namespace {
@@ -71,6 +72,8 @@ Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
     const Result<void> opened = log_.open(fiber, use);
     if (is_stopped_) return Code::NOT_COORDINATOR;
     if (opened.ok()) adopt_stored_groups();
+    // The client's connection is being closed, so the code only has to end the request.
+    if (!check_authorization(metadata_, fiber).ok()) return Code::COORDINATOR_NOT_AVAILABLE;
     return code_of(opened.ok() ? options_.check_lease() : opened);
 }
 

@@ -71,6 +71,12 @@ Result<Access*> Login::access(std::string_view client_id) {
             ErrorCode::NOT_AUTHENTICATED,
             "a token is needed: use SASL/PLAIN with the token as the password, or SASL/SCRAM");
     step_ = Step::DONE;
+    if (scram_ != nullptr) {
+        requester_ = UserRequester{scram_->user(), peer_, scram_->function(),
+                                   scram_->credential().stored_key};
+    } else if (principal_->permissions != nullptr) {
+        requester_ = TokenRequester{principal_->token_id};
+    }
     return &access_.emplace(node_.env, auth_, peer_, *principal_,
                             std::string(client_id.substr(0, LOGGED_CLIENT_ID_BYTES_MAX)));
 }

@@ -22,6 +22,8 @@ class Login {
     // Null until the first request after the login.
     const Access* granted_access() const { return access_ ? &*access_ : nullptr; }
     bool is_revoked() const;
+    // Who the client is, for the leader. It is known once `access` has succeeded.
+    const Requester& requester() const { return requester_; }
     // For any other request. It ends the login. NOT_AUTHENTICATED.
     Result<Access*> access(std::string_view client_id);
 
@@ -48,6 +50,7 @@ class Login {
     std::unique_ptr<ScramExchange> scram_;  // null with PLAIN
     std::optional<Principal> principal_;
     std::optional<Access> access_;
+    Requester requester_;
 };
 
 }  // namespace mortar::kafka

@@ -3,6 +3,7 @@
 #include "core/fiber/deadline.h"
 #include "core/kafka/unpacked_batch.h"
 #include "core/kafka/whole_batch.h"
+#include "core/meta/authorization.h"
 
 namespace mortar::kafka {
 namespace {
@@ -122,6 +123,8 @@ class BatchAppender {
     }
 
     Status publish(BatchRequest batch) {
+        if (!check_authorization(call_.node.metadata, call_.fiber).ok())
+            return {Code::TOPIC_AUTHORIZATION_FAILED};
         batch.key = batch_.key;
         batch.origin = pending_->batch.origin;
         batch.timeout = batch_.deadline - env_.clock.recent();

@@ -24,6 +24,8 @@ class ScramExchange {
 
     bool has_challenged() const { return !nonce_.empty(); }
     const std::string& user() const { return user_; }
+    HashFunction function() const { return function_; }
+    const ScramCredential& credential() const { return credential_; }
     // Whether the user has the credential with which it was challenged.
     bool is_current(const UserTable& users) const;
 

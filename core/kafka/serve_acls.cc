@@ -47,6 +47,8 @@ Result<Acl> parse_binding(const AclBinding& binding, const Catalog& catalog) {
 }
 
 Status acl_status(const Error& error) {
+    if (error.code == ErrorCode::NOT_AUTHORIZED)
+        return {Code::CLUSTER_AUTHORIZATION_FAILED, error.detail};
     if (error.code == ErrorCode::INVALID_ARGUMENT || error.code == ErrorCode::MUTATION_NOT_PACKABLE)
         return {Code::INVALID_REQUEST, error.detail};
     return controller_status(error);
@@ -77,7 +79,8 @@ bool filter_selects(const AclFilter& filter, const Acl& acl) {
 using AclOutcomes = std::map<Acl, Status, AclTable::Order>;
 
 Status commit_acl_batch(Call& call, const AclsChanged& batch) {
-    const Result<CallOutcome> changed = call.node.controller.change(call.fiber, batch);
+    const Result<CallOutcome> changed =
+        call.node.controller.change(call.fiber, call.requester, batch);
     for (const Acl& acl : batch.acls)
         call.access.audit(batch.is_removal ? "delete ACL" : "create ACL", acl.to_string(),
                           changed.ok() ? nullptr : &changed.error());
@@ -89,8 +92,13 @@ Status commit_acl_batch(Call& call, const AclsChanged& batch) {
 void commit_acls(Call& call, bool is_removal, AclOutcomes& outcomes) {
     std::vector<const Acl*> ordered;
     for (const bool is_denial : {!is_removal, is_removal}) {
-        for (const auto& [acl, outcome] : outcomes) {
-            if (acl.is_denial == is_denial) ordered.push_back(&acl);
+        // An ACL on the cluster may end the caller's own right to go on, so those follow the others.
+        for (const bool is_on_cluster : {false, true}) {
+            for (const auto& [acl, outcome] : outcomes) {
+                if (acl.is_denial == is_denial &&
+                    (acl.kind == ResourceKind::CLUSTER) == is_on_cluster)
+                    ordered.push_back(&acl);
+            }
         }
     }
     Status status;

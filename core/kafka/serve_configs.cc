@@ -83,7 +83,8 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
         if (preview->retention.is_empty()) return {};
         change = SetRetention{topic.native_name, preview->retention};
     }
-    const Result<CallOutcome> altered = call.node.controller.change(call.fiber, change);
+    const Result<CallOutcome> altered =
+        call.node.controller.change(call.fiber, call.requester, change);
     call.access.audit(TopicAction::ALTER, topic.native_name,
                       altered.ok() ? nullptr : &altered.error());
     return altered.ok() ? Status() : controller_status(altered.error());

@@ -133,6 +133,8 @@ DescribeQuorumResponse serve(Call& call, const DescribeQuorumRequest& request) {
 
 DescribeLogDirsResponse serve(Call& call, const DescribeLogDirsRequest& request) {
     using Sized = DescribeLogDirsResponse::Partition;
+    // It reveals every topic, so a right that the leader has revoked must not count here.
+    if (call.access.permissions() != nullptr && !call.catch_up_or_close()) return {};
     DescribeLogDirsResponse response{check_monitor(call).code};
     if (response.code != Code::NONE) return response;
     std::set<std::pair<std::string_view, std::int32_t>> wanted;

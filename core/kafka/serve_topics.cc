@@ -84,7 +84,8 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
     if (!preview.ok()) return controller_status(preview.error());
     if (!request.validate_only) {
         const Result<CallOutcome> created = call.node.controller.change(
-            call.fiber, TopicCreation{found.native_name, partition_count, std::move(settings)},
+            call.fiber, call.requester,
+            TopicCreation{found.native_name, partition_count, std::move(settings)},
             milliseconds(request.timeout_ms));
         if (!created.ok()) return controller_status(created.error());
         if (!created->topic.is_new) return exists;
@@ -126,8 +127,8 @@ Status grow_topic(Call& call, const CreatePartitionsRequest& request, const Grow
         call.node.catalog().validate(PartitionsAdded{growth.topic_id, growth.partition_count});
     if (!valid.ok()) return controller_status(valid.error());
     if (request.validate_only) return {};
-    const Result<CallOutcome> added =
-        call.node.controller.change(call.fiber, growth, milliseconds(request.timeout_ms));
+    const Result<CallOutcome> added = call.node.controller.change(
+        call.fiber, call.requester, growth, milliseconds(request.timeout_ms));
     call.access.audit(TopicAction::GROW, found.native_name, added.ok() ? nullptr : &added.error());
     // Another request has added more meanwhile.
     if (added.is(ErrorCode::TOPIC_EXISTS_MISMATCH))
@@ -149,7 +150,7 @@ Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& t
     topic.name = kafka_topic_name(found.native_name);
     topic.id = found.uuid();
     const Result<CallOutcome> deleted = call.node.controller.change(
-        call.fiber, TopicDeletion{found.native_name, found.topic_id}, timeout);
+        call.fiber, call.requester, TopicDeletion{found.native_name, found.topic_id}, timeout);
     call.access.audit(TopicAction::DELETE, found.native_name,
                       deleted.ok() ? nullptr : &deleted.error());
     if (is_by_id && deleted.is(ErrorCode::UNKNOWN_TOPIC)) return {Code::UNKNOWN_TOPIC_ID};

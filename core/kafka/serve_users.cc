@@ -24,6 +24,8 @@ DescribedUser describe_user(const UserTable& users, std::string_view name) {
 }
 
 Status credential_status(const Error& error) {
+    if (error.code == ErrorCode::NOT_AUTHORIZED)
+        return {Code::CLUSTER_AUTHORIZATION_FAILED, error.detail};
     if (error.code == ErrorCode::NOT_FOUND) return {Code::RESOURCE_NOT_FOUND, error.detail};
     if (error.code == ErrorCode::INVALID_ARGUMENT || error.code == ErrorCode::MUTATION_NOT_PACKABLE)
         return {Code::UNACCEPTABLE_CREDENTIAL, error.detail};
@@ -45,10 +47,31 @@ Status change_credential(Call& call, const CredentialChange& change, bool is_del
     }
     if (const Result<void> valid = call.node.catalog().validate(mutation); !valid.ok())
         return credential_status(valid.error());
-    const Result<CallOutcome> changed = call.node.controller.change(call.fiber, mutation);
+    const Result<CallOutcome> changed =
+        call.node.controller.change(call.fiber, call.requester, mutation);
     call.access.audit(is_deletion ? "delete password of user" : "set password of user", change.user,
                       changed.ok() ? nullptr : &changed.error());
     return changed.ok() ? Status() : credential_status(changed.error());
+}
+
+struct PlannedChange {
+    const CredentialChange* change;
+    bool is_deletion;
+    bool is_own;
+};
+
+// Once the caller's own password has changed, its connection may change nothing more.
+std::vector<PlannedChange> own_change_last(const Call& call,
+                                           const AlterUserScramCredentialsRequest& request) {
+    const auto* caller = std::get_if<UserRequester>(&call.requester);
+    std::vector<PlannedChange> planned;
+    for (const auto* changes : {&request.deletions, &request.upsertions}) {
+        for (const CredentialChange& change : *changes)
+            planned.push_back({&change, changes == &request.deletions,
+                               caller != nullptr && change.user == caller->name});
+    }
+    std::ranges::stable_sort(planned, {}, &PlannedChange::is_own);
+    return planned;
 }
 
 }  // namespace
@@ -84,21 +107,19 @@ AlterUserScramCredentialsResponse serve(Call& call,
             ++counts[change.user];
     }
     AlterUserScramCredentialsResponse response;
-    for (const auto* changes : {&request.deletions, &request.upsertions}) {
-        for (const CredentialChange& change : *changes) {
-            const std::size_t count = std::exchange(counts[change.user], 0);
-            if (count == 0) continue;
-            Status status = obstacle.ok() && count > 1 ? repeated_user() : obstacle;
-            if (status.ok())
-                status = change_credential(call, change, changes == &request.deletions);
-            // Each further change would wait as long.
-            if (status.code == Code::REQUEST_TIMED_OUT) obstacle = status;
-            response.users.push_back({std::string(change.user), std::move(status)});
-            call.node.env.scheduler.yield_if_due(call.fiber);
-        }
+    for (const auto& [change, is_deletion, is_own] : own_change_last(call, request)) {
+        const std::size_t count = std::exchange(counts[change->user], 0);
+        if (count == 0) continue;
+        Status status = obstacle.ok() && count > 1 ? repeated_user() : obstacle;
+        call.changes_own_password = is_own && status.ok();
+        if (status.ok()) status = change_credential(call, *change, is_deletion);
+        // Each further change would wait as long.
+        if (status.code == Code::REQUEST_TIMED_OUT) obstacle = status;
+        response.users.push_back({std::string(change->user), std::move(status)});
+        call.node.env.scheduler.yield_if_due(call.fiber);
     }
-    // If the caller's own password has changed, the connection must learn of it before it responds.
-    if (obstacle.ok() && call.user() != nullptr) (void)call.node.controller.catch_up(call.fiber);
+    // The connection must learn of that change before it responds.
+    if (obstacle.ok() && call.changes_own_password) (void)call.node.controller.catch_up(call.fiber);
     return response;
 }
 

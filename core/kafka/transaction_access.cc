@@ -18,7 +18,7 @@ bool covers_a_pattern_of(const Permissions& one, const Permissions& other) {
 
 Status check_transactional_id(const Call& call, Right right, std::string_view id) {
     const Result<void> allowed = call.access.require(
-        call.access.may(right, ResourceKind::TRANSACTIONAL_ID, id), USE_TRANSACTIONAL_ID, id);
+        call.claim_right(right, ResourceKind::TRANSACTIONAL_ID, id), USE_TRANSACTIONAL_ID, id);
     if (!allowed.ok()) return {Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED, allowed.error().detail};
     // Another node's catalog may be behind.
     if (call.node.catalog().features().transactions || !call.node.terms.enter().ok()) return {};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/env/raise_alarm.h"
+#include "core/meta/authorization.h"
 #include "core/meta/metadata_format.h"
 #include "core/meta/metadata_proposer.h"
 
@@ -50,11 +51,14 @@ class DiskMetadataLog final : public MetadataLog {
     }
     void end_term() override { proposer_.end_term(); }
     Result<MutationId> propose(Fiber& fiber, MutationBody body) override {
-        return proposer_.propose(
-            fiber, [&body](const Catalog&) -> Result<MutationBody> { return std::move(body); });
+        return propose(fiber,
+                       [&body](const Catalog&) -> Result<MutationBody> { return std::move(body); });
     }
     Result<MutationId> propose(Fiber& fiber, MetadataProposer::Make make) override {
-        return proposer_.propose(fiber, make);
+        return proposer_.propose(fiber, [&](const Catalog& current) -> Result<MutationBody> {
+            MORTAR_TRY(check_authorization(*this, fiber));
+            return make(current);
+        });
     }
     Result<MutationId> propose_for_group(Fiber& fiber, GroupId group_id,
                                          MetadataProposer::Make make) override {

@@ -32,6 +32,7 @@
 #include <vector>
 
 #include "core/env/env.h"
+#include "core/meta/authorization.h"
 #include "core/meta/catalog.h"
 #include "core/replica/replicated_log.h"
 
@@ -74,6 +75,9 @@ class MetadataLog : public ReplicatedLog {
     }
     // How many of those can be in flight now.
     virtual std::size_t proposal_window() const { return 1; }
+    // Of the fibers that work for clients. `propose` checks them when it is the mutation's turn.
+    Authorization::Table& authorizations() { return authorizations_; }
+    const Authorization::Table& authorizations() const { return authorizations_; }
 
     // What is committed.
     virtual const Catalog& catalog() const = 0;
@@ -115,6 +119,9 @@ class MetadataLog : public ReplicatedLog {
     virtual Result<void> save_commit(Fiber& fiber) = 0;
     // Writes out what was appended.
     virtual Result<void> close(Fiber& fiber) = 0;
+
+  private:
+    Authorization::Table authorizations_;
 };
 
 }  // namespace mortar

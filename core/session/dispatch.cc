@@ -6,6 +6,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/import/import_handler.h"
+#include "core/meta/authorization.h"
 #include "core/session/group_handler.h"
 #include "core/session/limits.h"
 #include "core/session/pub_handler.h"
@@ -450,6 +451,13 @@ void Dispatch::run_requests(Fiber& fiber) {
             request.reply.error(allowed.error());
         } else {
             const std::uint64_t slot = request.reply.slot();
+            const auto check_token = [this]() -> Result<void> {
+                if (is_still_accepted(context_.auth, access_->principal())) return {};
+                return make_error(ErrorCode::AUTH_FAILED, "the token was revoked");
+            };
+            std::optional<Authorization> authorization;
+            if (serving->metadata != nullptr)
+                authorization.emplace(*serving->metadata, fiber, check_token);
             request.work(fiber, *serving, std::move(request.reply));
             // A consumer's heartbeats must not wait behind a long queue.
             if (session_.subscriptions == nullptr)

@@ -145,6 +145,20 @@ TEST(ControllerCalls, keep_the_bytes_of_peer_protocol_5) {
               "0000000000000000070100000000000000050000000100000002");
 }
 
+TEST(ControllerCalls, name_their_client_after_the_bytes_that_older_releases_read) {
+    const ControllerCall call = TopicDeletion{"t", ORDERS};
+    const std::string anonymous = to_hex(encode_call(7, call));
+    for (const Requester& requester :
+         {Requester(TokenRequester{MutationId(9)}),
+          Requester(UserRequester{"u", "192.0.2.1:5", HashFunction::SHA_512, ByteVector(64)})}) {
+        const ByteVector bytes = encode_call(7, call, requester);
+        EXPECT_TRUE(to_hex(bytes).starts_with(anonymous));
+        EXPECT_EQ(encode_call(7, call, decode_controller_message(bytes).value().requester), bytes);
+        for (std::size_t size = anonymous.size() / 2 + 1; size < bytes.size(); ++size)
+            EXPECT_FALSE(decode_controller_message(ByteSpan(bytes).first(size)).ok());
+    }
+}
+
 TEST(ControllerCalls, round_trip_and_refuse_every_prefix) {
     const SettingChanges changes{{{"a", "b", SettingChange::Operation::APPEND}}, true};
     const std::vector<ControllerCall> calls{

@@ -1,0 +1,37 @@
+// A request is authorized when it starts, but it may wait long before it has an effect, and its client may lose its rights
+// meanwhile. So the fiber that serves a request carries an Authorization, which is checked again where waits end: when a
+// mutation has its turn in the metadata log, a batch in its partition, or a request in a Kafka coordinator.
+// Errors:    those of the checks.
+// Suspends:  nothing.
+// Invariant: no mutation of a client follows, in the metadata log, the one that takes away its right to make it.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "core/env/fiber.h"
+
+namespace mortar {
+
+class MetadataLog;
+
+// While it lives, the fiber works for a client. A fiber may have several.
+class Authorization {
+  public:
+    using Check = std::function<Result<void>()>;
+    using Table = std::multimap<FiberId, Check>;
+
+    Authorization(MetadataLog& metadata, const Fiber& fiber, Check check);
+    ~Authorization() { table_.erase(entry_); }
+    Authorization(const Authorization&) = delete;
+    Authorization& operator=(const Authorization&) = delete;
+
+  private:
+    Table& table_;
+    Table::iterator entry_;
+};
+
+// OK for a fiber that works for no client. The result holds until the fiber suspends.
+Result<void> check_authorization(const MetadataLog& metadata, const Fiber& fiber);
+
+}  // namespace mortar

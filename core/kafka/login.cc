@@ -66,6 +66,9 @@ bool Login::is_revoked() const {
 
 Result<Access*> Login::access(std::string_view client_id) {
     if (access_) return &*access_;
+    if (is_undecided_)
+        return make_error(ErrorCode::NOT_AUTHENTICATED,
+                          "this node does not know the token, and could not ask the leader");
     if (!principal_)
         return make_error(
             ErrorCode::NOT_AUTHENTICATED,
@@ -97,6 +100,10 @@ Result<void> Login::serve(Fiber& fiber, const Request& request, Response& respon
     } else if (request.api->key == ApiKey::SASL_HANDSHAKE) {
         SaslHandshakeResponse answer =
             on_handshake(request.version, request.as<SaslHandshakeRequest>());
+        // Otherwise a node that is behind would accept an old password, and refuse the new one. It must ask now, because KafkaJS
+        // retries a connection that is closed here, but takes one that is closed later in the login as a wrong password.
+        if (answer.code == Code::NONE && scram_ != nullptr)
+            MORTAR_TRY(node_.controller.catch_up(fiber));
         response.set(&answer);
         if (answer.code == Code::UNSUPPORTED_SASL_MECHANISM)
             return make_error(ErrorCode::AUTH_FAILED,
@@ -145,7 +152,7 @@ Result<std::string> Login::on_message(Fiber& fiber, ByteSpan message) {
         MORTAR_TRY(on_plain_message(fiber, as_string_view(message)));
         return std::string();
     }
-    Result<std::string> reply = on_scram_message(fiber, as_string_view(message));
+    Result<std::string> reply = on_scram_message(as_string_view(message));
     if (!reply.is(ErrorCode::AUTH_FAILED)) return reply;
     MORTAR_TRY(node_.env.scheduler.sleep_until(
         fiber, deadline_after(node_.env.clock, AUTH_FAILURE_DELAY)));
@@ -153,15 +160,13 @@ Result<std::string> Login::on_message(Fiber& fiber, ByteSpan message) {
     return reply;
 }
 
-Result<std::string> Login::on_scram_message(Fiber& fiber, std::string_view text) {
+Result<std::string> Login::on_scram_message(std::string_view text) {
     if (scram_->has_challenged()) {
         step_ = Step::DONE;
         std::string reply = MORTAR_TRY(scram_->verify(text, node_.catalog().users()));
         principal_ = principal_of_user(node_.metadata, scram_->user(), peer_);
         return reply;
     }
-    // Otherwise a node that is behind would accept an old password, and refuse the new one.
-    MORTAR_TRY(node_.controller.catch_up(fiber));
     if (!node_.catalog().features().kafka_users)
         return make_error(ErrorCode::AUTH_FAILED,
                           "SCRAM needs storage format 4: run mortarmq cluster upgrade");
@@ -179,7 +184,10 @@ Result<void> Login::on_plain_message(Fiber& fiber, std::string_view text) {
     MORTAR_TRY(node_.env.scheduler.sleep_until(
         fiber, deadline_after(node_.env.clock, AUTH_FAILURE_DELAY)));
     if (token.starts_with(NAMED_TOKEN_PREFIX)) {
-        MORTAR_TRY(node_.controller.catch_up(fiber));
+        // Without the leader, this node cannot tell whether the token is valid. The exchange ends without granting anything,
+        // and the next request closes the connection, which every client retries.
+        is_undecided_ = !node_.controller.catch_up(fiber).ok();
+        if (is_undecided_) return {};
         principal_ = authenticate(auth_, as_byte_span(token));
         if (principal_) return {};
     }

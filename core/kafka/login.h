@@ -41,12 +41,13 @@ class Login {
     Result<SaslAuthenticateResponse> on_authenticate(Fiber& fiber,
                                                      const SaslAuthenticateRequest& request);
     Result<void> on_plain_message(Fiber& fiber, std::string_view text);
-    Result<std::string> on_scram_message(Fiber& fiber, std::string_view text);
+    Result<std::string> on_scram_message(std::string_view text);
 
     Node& node_;
     const ClientAuth& auth_;
     std::string peer_;
     Step step_ = Step::HANDSHAKE;
+    bool is_undecided_ = false;  // the login has ended, but its token could not be checked
     std::unique_ptr<ScramExchange> scram_;  // null with PLAIN
     std::optional<Principal> principal_;
     std::optional<Access> access_;

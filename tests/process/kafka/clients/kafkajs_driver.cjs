@@ -7,7 +7,8 @@ const { Kafka } = require("kafkajs");
 console.log = console.info = console.error;
 
 const [mode, bootstrap, topic, groupId] = process.argv.slice(2);
-const kafka = new Kafka({ brokers: bootstrap.split(",") });
+const { SASL_MECHANISM: mechanism, SASL_USER: username, SASL_PASSWORD: password } = process.env;
+const kafka = new Kafka({ brokers: bootstrap.split(","), sasl: mechanism && { mechanism, username, password } });
 
 // kafkajs does not batch, so each call sends the lines that arrived during the previous one. They have one key, because
 // the result has only the first offset for each partition.

@@ -148,7 +148,7 @@ struct BrokerParts {
 
     void end_revoked_connections() const {
         if (server != nullptr) server->end_revoked_connections();
-        if (kafka_server != nullptr) kafka_server->end_revoked_connections();
+        if (kafka_server != nullptr) kafka_server->on_rights_changed();
     }
 
     MemoryBudgets memory;

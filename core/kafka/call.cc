@@ -14,6 +14,13 @@ std::string_view denied_action(Right right) {
     return right == Right::CREATE ? "create topic" : "administer topic";
 }
 
+// Null if the client has that right for every group.
+const Permissions* limits_on_groups(const Access& access, Right right) {
+    const Permissions* permissions = access.permissions();
+    return permissions != nullptr && right == Right::SEE && permissions->monitor ? nullptr
+                                                                                 : permissions;
+}
+
 bool is_granted(const Access& access, Right right, ResourceKind kind, std::string_view name) {
     if (right == Right::CREATE && access.may(right, ResourceKind::CLUSTER)) return true;
     return access.may(right, kind, name);
@@ -95,10 +102,12 @@ bool Call::has_group_right(Right right, std::string_view group) const {
 }
 
 bool Call::has_group_right(Right right, std::string_view group, Coordinator& coordinator) const {
-    const Permissions* permissions = access.permissions();
-    if (permissions == nullptr || (right == Right::SEE && permissions->monitor)) return true;
-    return has_group_right(right, group) &&
-           may_use_group(*permissions, group, coordinator.topics());
+    const Permissions* permissions = limits_on_groups(access, right);
+    return permissions == nullptr ||
+           (has_group_right(right, group) &&
+            may_use_group(*permissions, group, coordinator.topics()) &&
+            check_group_without_topics(*permissions, group, coordinator.find_classic(group)) ==
+                Code::NONE);
 }
 
 FoundTopic Call::find_any_topic(std::string_view name) const {
@@ -152,10 +161,21 @@ Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLo
         return {Code::GROUP_AUTHORIZATION_FAILED};
     OpenedGroup opened = open_coordinator(use);
     if (opened.code != Code::NONE) return opened;
-    const bool is_allowed = has_group_right(right, group, *opened.coordinator);
-    if (access.require(is_allowed, "use all topics of group", group).ok()) return opened;
-    opened.coordinator->expel(group, member_id);
-    return {Code::GROUP_AUTHORIZATION_FAILED};
+    Coordinator& coordinator = *opened.coordinator;
+    coordinator.identify(group, member_id, access.principal().permissions);
+    coordinator.expel_intruders(group, node.rights_version);
+    const Permissions* permissions = limits_on_groups(access, right);
+    if (permissions == nullptr) return opened;
+    const bool has_topics = may_use_group(*permissions, group, coordinator.topics());
+    if (!access.require(has_topics, "use all topics of group", group).ok()) {
+        coordinator.expel(group, member_id);
+        return {Code::GROUP_AUTHORIZATION_FAILED};
+    }
+    const Code code =
+        check_group_without_topics(*permissions, group, coordinator.find_classic(group));
+    (void)access.require(code != Code::GROUP_AUTHORIZATION_FAILED, "use another client's group",
+                         group);
+    return code == Code::NONE ? opened : OpenedGroup{code};
 }
 
 }  // namespace mortar::kafka

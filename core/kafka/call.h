@@ -85,7 +85,7 @@ struct Call {
     Status require_on_cluster(Right right, std::string_view action) const;
     // As far as the name tells.
     bool has_group_right(Right right, std::string_view group) const;
-    // The same, and a token needs every topic of the group.
+    // The same, and a token needs what group_rights.h asks for.
     bool has_group_right(Right right, std::string_view group, Coordinator& coordinator) const;
 
     // For a request that needs a right on the cluster instead. UNKNOWN_TOPIC_OR_PARTITION.

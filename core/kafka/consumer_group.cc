@@ -57,7 +57,7 @@ void update_member(Member& member, const JoinGroupRequest& request,
                    const GroupProtocol::Joiner& joiner, MonoTime now) {
     member.client_id = joiner.client_id;
     member.host = joiner.host;
-    member.permissions = joiner.permissions;
+    member.identify(joiner.permissions);
     member.session_timeout = milliseconds(request.session_timeout_ms);
     member.rebalance_timeout = milliseconds(std::max(request.rebalance_timeout_ms, 0));
     member.protocols = protocols_of(request);
@@ -407,6 +407,13 @@ Code ConsumerGroup::leave(const MemberName& name, MonoTime now) {
     return Code::NONE;
 }
 
+void ConsumerGroup::expel(const std::vector<std::string>& member_ids, MonoTime now) {
+    for (const std::string& member_id : member_ids)
+        fail_requests(membership_.members.extract(member_id).mapped(), member_id,
+                      Code::UNKNOWN_MEMBER_ID);
+    start_rebalance(now);
+}
+
 void ConsumerGroup::expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now) {
     if (remove_members(is_unwanted)) start_rebalance(now);
 }
@@ -468,6 +475,20 @@ std::vector<GroupProtocol::MemberView> ConsumerGroup::view_members(const Catalog
             views.back().partitions = to_partition_set(assignment->topics, catalog);
     }
     return views;
+}
+
+void ConsumerGroup::visit_members(const MemberVisitor& visit) const {
+    for (const auto& [member_id, member] : membership_.members)
+        visit(member_id, member);
+}
+
+Member* ConsumerGroup::member_with_id(std::string_view member_id) {
+    const auto found = membership_.members.find(member_id);
+    return found == membership_.members.end() ? nullptr : &found->second;
+}
+
+TopicNames ConsumerGroup::topics_of_member(std::string_view member_id) const {
+    return subscription_of(membership_, membership_.members.at(std::string(member_id)));
 }
 
 std::size_t ConsumerGroup::size_bytes() const {

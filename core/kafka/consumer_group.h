@@ -25,6 +25,7 @@ class ConsumerGroup final : public GroupProtocol {
     Ticket<SyncGroupResponse> sync(const SyncGroupRequest& request, MonoTime now);
     Code heartbeat(const MemberClaim& claim, MonoTime now) override;
     Code leave(const MemberName& name, MonoTime now) override;
+    void expel(const std::vector<std::string>& member_ids, MonoTime now) override;
     void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
     // It counts as a heartbeat.
     Code check_commit(const MemberClaim& claim, const Offsets& offsets, MonoTime now) override;
@@ -47,6 +48,9 @@ class ConsumerGroup final : public GroupProtocol {
     }
     Summary summary() const override;
     std::vector<MemberView> view_members(const Catalog& catalog) const override;
+    void visit_members(const MemberVisitor& visit) const override;
+    Member* member_with_id(std::string_view member_id) override;
+    TopicNames topics_of_member(std::string_view member_id) const override;
     TopicNames subscribed_topics() const override { return subscriptions_of(membership_); }
     std::size_t size_bytes() const override;
     // About what the request would add to that.

@@ -45,6 +45,8 @@ class Coordinator {
         GroupMemory::Charge charge = {};
         // Members that got an error in place of their new assignment.
         std::set<std::string> uninformed = {};
+        std::optional<std::uint64_t> rights_version =
+            {};  // with which its members were last checked
     };
     using Groups = std::map<std::string, Entry, std::less<>>;
 
@@ -88,6 +90,11 @@ class Coordinator {
     Code wait_until_saved(Fiber& fiber, std::string_view name);
     // Removes the member, if there is one.
     void expel(std::string_view name, std::string_view member_id);
+    // A member's permissions are not stored, so a new leader takes them from the member's first request.
+    void identify(std::string_view name, std::string_view member_id,
+                  const std::shared_ptr<const Permissions>& permissions);
+    // Removes the members that could not join now, because others have reserved the name. rights_version: as in Node.
+    void expel_intruders(std::string_view name, std::uint64_t rights_version);
     // A code for each member.
     std::vector<Code> leave(const LeaveGroupRequest& request);
     Code commit(Fiber& fiber, const MemberClaim& claim, Offsets offsets,

@@ -14,14 +14,12 @@ bool may_join(const Call& call, std::string_view group, TopicNames topics,
         return std::ranges::all_of(topics, [&call](const std::string& topic) {
             return call.require(Right::CONSUME, topic);
         });
+    const bool is_reserved = !may_use_name(*permissions, group, topics, call.node.catalog());
     const TopicNames current = coordinator.topics_of(group);
-    const bool starts_group = current.empty();
     const bool ignores_offsets =
         !topics.empty() && may_add_topics(*permissions, group, current, topics);
     topics.merge(ignores_offsets ? coordinator.topics().subscribed_by(group) : TopicNames(current));
-    const bool is_reserved =
-        starts_group && !may_start_group(*permissions, group, topics, call.node.catalog().tokens());
-    return call.access.require(!is_reserved, "start reserved group", group).ok() &&
+    return call.access.require(!is_reserved, "join reserved group", group).ok() &&
            call.access
                .require(may_consume_all(*permissions, topics), "consume all topics of group", group)
                .ok();

@@ -2,6 +2,7 @@
 // group.protocol=consumer. Both serve classic members. It does no I/O: when take_unsaved says so, its owner stores its record.
 #pragma once
 
+#include <functional>
 #include <utility>
 
 #include "core/kafka/group_table.h"
@@ -55,6 +56,8 @@ class GroupProtocol {
     // Of a classic member. It may bring next_deadline forward only if it returns REBALANCE_IN_PROGRESS.
     virtual Code heartbeat(const MemberClaim& claim, MonoTime now) = 0;
     virtual Code leave(const MemberName& name, MonoTime now) = 0;
+    // Each must be a member.
+    virtual void expel(const std::vector<std::string>& member_ids, MonoTime now) = 0;
     // May this client commit these offsets?
     virtual Code check_commit(const MemberClaim& claim, const Offsets& offsets, MonoTime now) = 0;
 
@@ -75,7 +78,13 @@ class GroupProtocol {
     virtual bool is_rebalancing() const = 0;
     virtual Summary summary() const = 0;
     virtual std::vector<MemberView> view_members(const Catalog& catalog) const = 0;
+    using MemberVisitor = std::function<void(const std::string& member_id, const Member&)>;
+    virtual void visit_members(const MemberVisitor& visit) const = 0;
+    // Null if there is none.
+    virtual Member* member_with_id(std::string_view member_id) = 0;
     virtual TopicNames subscribed_topics() const = 0;
+    // It must be a member.
+    virtual TopicNames topics_of_member(std::string_view member_id) const = 0;
     // About the memory that it takes.
     virtual std::size_t size_bytes() const = 0;
 

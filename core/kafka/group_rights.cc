@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "core/kafka/reserved_name.h"
+
 namespace mortar::kafka {
 
 bool reserves_group(const Permissions& permissions, std::string_view group) {
@@ -34,17 +36,32 @@ bool may_add_topics(const Permissions& permissions, std::string_view group,
            });
 }
 
-bool may_start_group(const Permissions& permissions, std::string_view group,
-                     const TopicNames& topics, const TokenTable& tokens) {
-    if (reserves_group(permissions, group)) return true;
-    bool is_reserved = false;
-    for (const auto& [token_id, token] : tokens.all()) {
-        const Permissions& owner = token.grant.permissions;
-        if (owner.consume.empty() || !reserves_group(owner, group)) continue;
-        if (!topics.empty() && may_consume_all(owner, topics)) return true;
-        is_reserved = true;
+Code check_group_without_topics(const Permissions& permissions, std::string_view group,
+                                const ConsumerGroup* members) {
+    if (members == nullptr || members->is_empty() ||
+        members->membership().protocol_type == CONSUMER_PROTOCOL_TYPE)
+        return Code::NONE;
+    // A pattern, taken as a name, is matched only by the patterns that cover all of it.
+    const auto covers = [&](const std::string& pattern) {
+        return permissions.may_use_group(group, pattern);
+    };
+    if (permissions.user != nullptr || reserves_group(permissions, group) || covers("*"))
+        return Code::NONE;
+    Code refusal = Code::GROUP_AUTHORIZATION_FAILED;
+    for (const auto& [member_id, member] : members->membership().members) {
+        const Permissions* other = member.permissions.get();
+        if (other != nullptr && other->user == nullptr &&
+            std::ranges::all_of(other->consume, covers) &&
+            std::ranges::all_of(other->administer, covers))
+            return Code::NONE;
+        if (!member.is_identified) refusal = Code::COORDINATOR_NOT_AVAILABLE;
     }
-    return !is_reserved;
+    return refusal;
+}
+
+bool may_use_name(const Permissions& permissions, std::string_view group, const TopicNames& topics,
+                  const Catalog& catalog) {
+    return reserves_group(permissions, group) || ReservedName(group, catalog).is_open_to(topics);
 }
 
 }  // namespace mortar::kafka

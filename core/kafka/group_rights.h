@@ -2,6 +2,7 @@
 // A user's ACLs name the group itself, so the group's topics do not matter to it.
 #pragma once
 
+#include "core/kafka/consumer_group.h"
 #include "core/kafka/group_topics.h"
 
 namespace mortar::kafka {
@@ -16,9 +17,14 @@ bool may_use_group(const Permissions& permissions, std::string_view group, Group
 bool may_add_topics(const Permissions& permissions, std::string_view group,
                     const TopicNames& current, const TopicNames& added);
 
-// Whether the token may start a group with these topics. The first user of a name keeps out all tokens that cannot read its
-// topics. So a token without group patterns cannot take a name from the consumers whose patterns ask for it.
-bool may_start_group(const Permissions& permissions, std::string_view group,
-                     const TopicNames& topics, const TokenTable& tokens);
+// Members that are not consumers, such as Kafka Connect's workers, subscribe to nothing. Their group is open to a token that has
+// reserved it, or that has all the rights to topics of some member's token.
+// GROUP_AUTHORIZATION_FAILED, or COORDINATOR_NOT_AVAILABLE if that depends on a member that is not identified yet. members: may be null.
+Code check_group_without_topics(const Permissions& permissions, std::string_view group,
+                                const ConsumerGroup* members);
+
+// Whether the token may join the group with these topics, or start it with offsets in them, as far as ReservedName is concerned.
+bool may_use_name(const Permissions& permissions, std::string_view group, const TopicNames& topics,
+                  const Catalog& catalog);
 
 }  // namespace mortar::kafka

@@ -41,6 +41,14 @@ TopicNames subscriptions_of(const Membership& membership) {
     return topics;
 }
 
+TopicNames subscription_of(const Membership& membership, const Member& member) {
+    TopicNames topics;
+    if (membership.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;
+    for (const Member::Protocol& protocol : member.protocols)
+        add_subscription(topics, protocol.metadata);
+    return topics;
+}
+
 TopicNames subscription_of(const JoinGroupRequest& request) {
     TopicNames topics;
     if (request.protocol_type != CONSUMER_PROTOCOL_TYPE) return topics;

@@ -32,10 +32,15 @@ struct Member {
 
     // Not stored. A member with a waiting request does not expire.
     MonoTime heard_at;
-    std::shared_ptr<const Permissions> permissions;  // null: all, or it joined another leader
+    bool is_identified = false;  // not if it joined another leader, until its next request
+    std::shared_ptr<const Permissions> permissions;  // null: all, or it is not identified
     std::optional<Ticket<JoinGroupResponse>> joining;
     std::optional<Ticket<SyncGroupResponse>> syncing;
 
+    void identify(std::shared_ptr<const Permissions> of_client) {
+        permissions = std::move(of_client);
+        is_identified = true;
+    }
     const Protocol* find_protocol(std::string_view name) const;
     ByteSpan metadata_for(std::string_view protocol) const;
     // About the memory that it takes.
@@ -57,6 +62,7 @@ struct Membership {
 };
 
 TopicNames subscription_of(const JoinGroupRequest& request);
+TopicNames subscription_of(const Membership& membership, const Member& member);
 TopicNames subscriptions_of(const Membership& membership);
 
 }  // namespace mortar::kafka

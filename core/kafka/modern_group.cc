@@ -140,6 +140,9 @@ ConsumerGroupHeartbeatResponse ModernGroup::on_heartbeat(
 
     apply_heartbeat(candidate.member, request, arrival);
     candidate.member.session_timeout = rules_.session_timeout;
+    // Only then has the sender been checked as one that joins.
+    if (request.member_epoch == JOIN_EPOCH || subscription != candidate.member.subscription)
+        candidate.member.identify(arrival.sender.permissions);
     candidate.member.subscription = std::move(subscription);
     if (Status refusal = check_room(candidate, arrival); !refusal.ok()) return {std::move(refusal)};
     const bool has_missed_response = request.member_epoch != candidate.member.member_epoch;
@@ -290,6 +293,11 @@ Code ModernGroup::leave(const MemberName& name, MonoTime) {
     return known;
 }
 
+void ModernGroup::expel(const std::vector<std::string>& member_ids, MonoTime) {
+    for (const std::string& member_id : member_ids)
+        remove(member_id);
+}
+
 void ModernGroup::remove(std::string_view member_id) {
     const auto found = membership_.members.find(member_id);
     MORTAR_ASSERT(found != membership_.members.end());
@@ -420,6 +428,20 @@ std::vector<GroupProtocol::MemberView> ModernGroup::view_members(const Catalog& 
         });
     }
     return views;
+}
+
+void ModernGroup::visit_members(const MemberVisitor& visit) const {
+    for (const auto& [member_id, member] : membership_.members)
+        visit(member_id, member);
+}
+
+Member* ModernGroup::member_with_id(std::string_view member_id) {
+    const auto found = membership_.members.find(member_id);
+    return found == membership_.members.end() ? nullptr : &found->second;
+}
+
+TopicNames ModernGroup::topics_of_member(std::string_view member_id) const {
+    return find_member(member_id)->subscription.native_names();
 }
 
 TopicNames ModernGroup::subscribed_topics() const {

@@ -37,6 +37,7 @@ class ModernGroup final : public GroupProtocol {
     ConsumerGroupHeartbeatResponse on_heartbeat(const ConsumerGroupHeartbeatRequest& request,
                                                 Subscription subscription, const Arrival& arrival);
     Code leave(const MemberName& name, MonoTime now) override;
+    void expel(const std::vector<std::string>& member_ids, MonoTime now) override;
     Code check_commit(const MemberClaim& claim, const Offsets& offsets, MonoTime now) override;
     Code check_fetch(std::string_view member_id, std::int32_t member_epoch) const;
 
@@ -59,6 +60,9 @@ class ModernGroup final : public GroupProtocol {
     bool is_rebalancing() const override { return !is_empty() && state_ != State::STABLE; }
     Summary summary() const override;
     std::vector<MemberView> view_members(const Catalog& catalog) const override;
+    void visit_members(const MemberVisitor& visit) const override;
+    Member* member_with_id(std::string_view member_id) override;
+    TopicNames topics_of_member(std::string_view member_id) const override;
     TopicNames subscribed_topics() const override;
     std::size_t size_bytes() const override;
 

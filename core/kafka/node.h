@@ -50,6 +50,8 @@ struct Node : NodeParts {
     ReadAheadBudget read_ahead;
     // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
     std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
+    // Rises with each change of the tokens, users or ACLs.
+    std::uint64_t rights_version = 0;
     // After unpacking a large batch, so that the event loop serves peers between one and the next.
     MonoTime parsing_paused_until;
 };

@@ -98,7 +98,10 @@ ConsumerGroupHeartbeatResponse pass_heartbeat(const Call& call, Coordinator& coo
     if (subscribes && !may_join(call, request.group, wanted.native_names(), coordinator))
         return {{Code::GROUP_AUTHORIZATION_FAILED}};
     return coordinator.heartbeat(call.fiber, request, std::move(wanted),
-                                 {"", call.client_id, call.host},
+                                 {.new_member_id = "",
+                                  .client_id = call.client_id,
+                                  .host = call.host,
+                                  .permissions = call.access.principal().permissions},
                                  call.access.principal().token_id.value);
 }
 

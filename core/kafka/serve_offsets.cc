@@ -46,8 +46,7 @@ bool may_commit(const Call& call, std::string_view group, const TopicNames& topi
         const bool may_add = may_add_topics(*permissions, group, current, topics);
         return call.access.require(may_add, "add a topic to group", group).ok();
     }
-    const bool is_allowed =
-        may_start_group(*permissions, group, topics, call.node.catalog().tokens());
+    const bool is_allowed = may_use_name(*permissions, group, topics, call.node.catalog());
     return call.access.require(is_allowed, "start reserved group", group).ok();
 }
 

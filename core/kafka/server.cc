@@ -49,7 +49,8 @@ void Server::drain(Fiber& fiber) {
     running_.cancel_and_join(fiber);
 }
 
-void Server::end_revoked_connections() {
+void Server::on_rights_changed() {
+    ++node_.rights_version;
     for (auto& [id, connection] : connections_)
         connection.end_if_revoked();
 }

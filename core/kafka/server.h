@@ -18,7 +18,8 @@ class Server {
     void serve(Fiber& fiber, Listener& listener, std::string_view name);
     // Sends the outstanding responses, and closes all connections.
     void drain(Fiber& fiber);
-    void end_revoked_connections();
+    // After each change of the tokens, users or ACLs.
+    void on_rights_changed();
     // Merges its clients into a page of the native ones.
     void add_clients(const ClientFilter& filter, std::vector<ClientStatus>& page) const;
 

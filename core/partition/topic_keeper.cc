@@ -124,6 +124,7 @@ void TopicKeeper::on_applied(const Mutation& mutation) {
     } else if (const auto* ended = std::get_if<LedgerEnded>(&mutation.body)) {
         change.ledger_ended = ledger_log(ended->generation);
     } else if ((std::holds_alternative<TokenRevoked>(mutation.body) ||
+                std::holds_alternative<TokenCreated>(mutation.body) ||
                 std::holds_alternative<CredentialChanged>(mutation.body) ||
                 std::holds_alternative<AclsChanged>(mutation.body)) &&
                listeners_.on_revoked) {

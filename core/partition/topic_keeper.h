@@ -39,7 +39,7 @@ inline constexpr Duration TOPIC_FAILURE_PATIENCE = seconds(2);
 struct CatalogListeners {
     // After each applied mutation, but not when a snapshot replaces the catalog.
     std::function<void(const Mutation&)> on_mutation = {};
-    // As soon as a token's revocation or a change of a credential is applied, or the catalog is replaced.
+    // As soon as a change of the tokens, users or ACLs is applied, or the catalog is replaced.
     std::function<void()> on_revoked = {};
 };
 

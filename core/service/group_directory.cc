@@ -5,10 +5,19 @@
 namespace mortar {
 namespace {
 
+// Kafka members that are not consumers, such as Connect's workers, have no topics that would keep other tokens out.
+bool is_closed_to(const Permissions& permissions, const GroupReport& group) {
+    if (group.member_count == 0 || group.protocol_type.empty() || group.protocol_type == "consumer")
+        return false;
+    const bool has_reserved =
+        !permissions.groups.empty() && std::ranges::count(permissions.groups, "*") == 0;
+    return !has_reserved && !permissions.may_use_group(group.raw_name, "*");
+}
+
 bool may_use(const Permissions* permissions, const GroupReport& group) {
     if (permissions == nullptr) return true;
     if (permissions->consume.empty() && permissions->administer.empty()) return false;
-    return permissions->covers_group(group.raw_name) &&
+    return permissions->covers_group(group.raw_name) && !is_closed_to(*permissions, group) &&
            std::ranges::all_of(group.used_topics, [&](const std::string& topic) {
                return permissions->may_use_group(group.raw_name, topic);
            });

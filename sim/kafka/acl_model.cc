@@ -25,14 +25,14 @@ const std::vector<std::int8_t>& operations_on(std::int8_t type) {
 }
 
 bool AclModel::allows(const std::string& user, std::int8_t operation, std::int8_t type,
-                      const std::string& name) const {
+                      const std::string& name, const std::string& host) const {
     const std::string principal = "User:" + user;
     std::int32_t allowed = 0;
     std::int32_t denied = 0;
     for (const auto& [resource, entry] : bindings) {
         if (resource.type == type && resource_covers(resource, name) &&
             (entry.principal == principal || entry.principal == "User:*") &&
-            (entry.host == USER_HOST || entry.host == "*"))
+            (entry.host == host || entry.host == "*"))
             (entry.permission == acl::ALLOW ? allowed : denied) |=
                 entry.operation == acl::ALL ? ~0 : 1 << entry.operation;
     }
@@ -42,12 +42,26 @@ bool AclModel::allows(const std::string& user, std::int8_t operation, std::int8_
 }
 
 // No ACL of the test has a name with a Z.
-bool AclModel::allows_some_write(const std::string& user) const {
-    if (allows(user, acl::WRITE, acl::TOPIC, "Z")) return true;
+bool AclModel::allows_some_topic(const std::string& user, std::int8_t operation,
+                                 const std::string& host) const {
+    if (allows(user, operation, acl::TOPIC, "Z", host)) return true;
     return std::ranges::any_of(bindings, [&](const AclBinding& each) {
-        return allows(user, acl::WRITE, acl::TOPIC, each.resource.name) ||
-               allows(user, acl::WRITE, acl::TOPIC, each.resource.name + "Z");
+        return allows(user, operation, acl::TOPIC, each.resource.name, host) ||
+               allows(user, operation, acl::TOPIC, each.resource.name + "Z", host);
     });
+}
+
+std::set<std::pair<std::string, std::string>> AclModel::owners_of(const std::string& group) const {
+    std::set<std::pair<std::string, std::string>> owners;
+    for (const auto& [resource, entry] : bindings) {
+        const std::string user = entry.principal.substr(entry.principal.find(':') + 1);
+        if (resource.type == acl::GROUP && resource_covers(resource, group) &&
+            !resource_covers(resource, "Z") && entry.permission == acl::ALLOW &&
+            (entry.operation == acl::READ || entry.operation == acl::ALL) &&
+            allows(user, acl::READ, acl::GROUP, group, entry.host))
+            owners.emplace(user, entry.host);
+    }
+    return owners;
 }
 
 std::int32_t AclModel::operations(const std::string& user, std::int8_t type,

@@ -11,8 +11,11 @@ inline constexpr const char* USER_HOST = "192.0.2.10";
 
 struct AclModel {
     bool allows(const std::string& user, std::int8_t operation, std::int8_t type,
-                const std::string& name) const;
-    bool allows_some_write(const std::string& user) const;
+                const std::string& name, const std::string& host = USER_HOST) const;
+    bool allows_some_topic(const std::string& user, std::int8_t operation,
+                           const std::string& host = USER_HOST) const;
+    // The users, each with a host, whose right to read the group comes from its name or a prefix.
+    std::set<std::pair<std::string, std::string>> owners_of(const std::string& group) const;
     // Kafka's "authorized operations".
     std::int32_t operations(const std::string& user, std::int8_t type,
                             const std::string& name) const;

@@ -97,6 +97,7 @@ void create_acls(Trial& trial, Route route, const std::vector<AclBinding>& bindi
     }
     trial.talk.check(route, request, predicted);
     if (error == NO_ERROR) trial.expect_synced();
+    follow_rights_change(trial);
     read_back_acls(trial);
 }
 
@@ -117,6 +118,7 @@ void delete_acls(Trial& trial, Route route, const std::vector<AclFilter>& filter
         std::ranges::sort(result.matches, {}, &DeleteAcls::Match::binding);
     trial.talk.compare(predicted, seen);
     if (before.bindings != trial.model.acls.bindings) trial.expect_synced();
+    follow_rights_change(trial);
     read_back_acls(trial);
 }
 
@@ -145,9 +147,16 @@ void step_create_acls(Trial& trial) {
 }
 
 void step_delete_acls(Trial& trial) {
-    const Route route = trial.draw_route_to_any(DeleteAcls::API);
+    constexpr std::size_t ATOMIC_DELETION_COUNT_MAX = 32;
+    Route route = trial.draw_route_to_any(DeleteAcls::API);
     std::vector<AclFilter> filters{draw_filter(trial)};
     if (trial.rng.one_in(2)) filters.push_back(draw_filter(trial));
+    std::size_t match_count = 0;
+    for (const AclFilter& filter : filters)
+        match_count += trial.model.acls.select(filter).size();
+    // A user may lose its own right halfway through more, and the model does not know which ACLs are left then.
+    if (match_count > ATOMIC_DELETION_COUNT_MAX && trial.model.users.contains(route.token))
+        route.token = 0;
     delete_acls(trial, route, filters);
 }
 

@@ -204,8 +204,16 @@ NullableString ClassicGroup::member_in_race(Duration margin) const {
 
 void ClassicGroup::reload(MonoTime now) {
     resume_stored(now);
-    for (auto& [id, member] : current_.members)
+    for (auto& [id, member] : current_.members) {
         member.token = 0;
+        member.is_identified = false;
+    }
+}
+
+void ClassicGroup::learn_token(const std::string& member_id, std::size_t token) {
+    const auto member = current_.members.find(member_id);
+    if (member != current_.members.end() && !std::exchange(member->second.is_identified, true))
+        member->second.token = token;
 }
 
 void ClassicGroup::replace(const Generation& next, MonoTime now) {

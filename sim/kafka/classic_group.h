@@ -38,7 +38,8 @@ class ClassicGroup {
         std::size_t token = 0;  // with which it joined this leader; 0 has all rights
         ByteVector assignment;
         MonoTime heard_at;
-        RequestId waiting = 0;  // a JoinGroup while JOINING, a SyncGroup while SYNCING
+        RequestId waiting = 0;      // a JoinGroup while JOINING, a SyncGroup while SYNCING
+        bool is_identified = true;  // this leader knows its token
 
         MonoTime expiry() const;
         // Nothing if it does not support the protocol.
@@ -66,6 +67,8 @@ class ClassicGroup {
     std::int16_t heartbeat(const Membership& claim, MonoTime now);
     std::int16_t admit_commit(const Membership& claim, MonoTime now);
     std::int16_t leave(const LeaveGroup::Member& name, MonoTime now);
+    // A new leader takes a member's token from its first request.
+    void learn_token(const std::string& member_id, std::size_t token);
     void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
 
     MonoTime next_deadline() const;

@@ -67,11 +67,15 @@ Names ModelGroup::subscriptions() const {
     return names;
 }
 
+const Permissions& ClusterModel::rights_of(std::size_t token) const {
+    return (tokens.contains(token) ? tokens : revoked_tokens).at(token);
+}
+
 bool ClusterModel::may(std::size_t token, Need need, const std::string& topic) const {
     if (users.contains(token))
         return acls.allows(users.at(token), acl_operation(need), acl::TOPIC, topic) ||
                (need == Need::CREATE && may_on_cluster(token, acl::CREATE));
-    const Permissions& rights = (tokens.contains(token) ? tokens : revoked_tokens).at(token);
+    const Permissions& rights = rights_of(token);
     const bool publishes = any_matches(rights.publish, topic);
     const bool consumes = any_matches(rights.consume, topic);
     const bool administers = any_matches(rights.administer, topic);
@@ -96,6 +100,37 @@ bool ClusterModel::may_name_group(std::size_t token, Need need, const std::strin
 }
 
 bool ClusterModel::may_use_group(std::size_t token, Need need, const std::string& group) const {
+    return may_use_topics_of(token, need, group) &&
+           worker_group_error(token, need, group) == NO_ERROR;
+}
+
+bool ClusterModel::has_workers(const std::string& group) const {
+    const auto found = groups.find(group);
+    return found != groups.end() && !found->second.modern && !found->second.is_empty() &&
+           found->second.classic.current().protocol_type != "consumer";
+}
+
+bool ClusterModel::has_reserved(std::size_t token, const std::string& group) const {
+    return reserves(rights_of(token), group);
+}
+
+std::int16_t ClusterModel::worker_group_error(std::size_t token, Need need,
+                                              const std::string& group) const {
+    if (!has_workers(group) || users.contains(token) || has_reserved(token, group) ||
+        may(token, Need::MOVE, "") || (need == Need::SEE && tokens.at(token).monitor))
+        return NO_ERROR;
+    bool are_all_identified = true;
+    for (const auto& [id, member] : groups.at(group).classic.current().members) {
+        are_all_identified = are_all_identified && member.is_identified;
+        const Permissions& other = rights_of(member.token);
+        Names patterns(other.consume.begin(), other.consume.end());
+        patterns.insert(other.administer.begin(), other.administer.end());
+        if (!users.contains(member.token) && may_all(token, Need::MOVE, patterns)) return NO_ERROR;
+    }
+    return are_all_identified ? GROUP_AUTHORIZATION_FAILED : COORDINATOR_NOT_AVAILABLE;
+}
+
+bool ClusterModel::may_use_topics_of(std::size_t token, Need need, const std::string& group) const {
     if (need == Need::SEE && tokens.at(token).monitor) return true;
     if (!may_name_group(token, need, group)) return false;
     const Names names = topics_of(group);
@@ -106,17 +141,48 @@ bool ClusterModel::may_use_group(std::size_t token, Need need, const std::string
            may_all(token, Need::MOVE, groups.at(group).subscriptions());
 }
 
+bool ClusterModel::may_use_name(std::size_t token, const std::string& group,
+                                const Names& names) const {
+    if (token == 0 || has_reserved(token, group)) return true;
+    if (users.contains(token) && may_name_group(token, Need::MOVE, group)) return true;
+    bool is_reserved = false;
+    for (const auto& [owner, rights] : tokens) {
+        if (!reserves(rights, group) || rights.consume.empty()) continue;
+        if (!names.empty() && may_all(owner, Need::CONSUME, names)) return true;
+        is_reserved = true;
+    }
+    for (const auto& owner : acls.owners_of(group)) {
+        const auto is_readable = [&](const std::string& topic) {
+            return acls.allows(owner.first, acl::READ, acl::TOPIC, topic, owner.second);
+        };
+        if (!names.empty() && std::ranges::all_of(names, is_readable)) return true;
+        is_reserved = is_reserved || names.empty() ||
+                      acls.allows_some_topic(owner.first, acl::READ, owner.second);
+    }
+    return !is_reserved;
+}
+
+void ClusterModel::expel_intruders(const std::string& name, MonoTime now) {
+    ModelGroup& group = groups.at(name);
+    group.classic.expel_if(
+        [&](const ClassicGroup::Member& member) {
+            return !may_use_name(member.token, name, topics_in(member.request));
+        },
+        now);
+    if (!group.modern) return;
+    Names intruders;
+    for (const auto& [id, member] : group.modern->members()) {
+        if (!may_use_name(member.admitted_as.value_or(0), name, member.interest.topics()))
+            intruders.insert(id);
+    }
+    for (const std::string& id : intruders)
+        group.modern->leave({id});
+    if (!intruders.empty()) group.settle_protocol(now);
+}
+
 bool ClusterModel::may_start_group(std::size_t token, const std::string& group,
                                    const Names& names) const {
-    if (users.contains(token)) return true;
-    if (token == 0 || !topics_of(group).empty() || reserves(tokens.at(token), group)) return true;
-    std::vector<std::size_t> owners;
-    for (const auto& [owner, rights] : tokens) {
-        if (reserves(rights, group) && !rights.consume.empty()) owners.push_back(owner);
-    }
-    return owners.empty() || std::ranges::any_of(owners, [&](std::size_t owner) {
-               return !names.empty() && may_all(owner, Need::CONSUME, names);
-           });
+    return !topics_of(group).empty() || may_use_name(token, group, names);
 }
 
 bool ClusterModel::may_add_topics(std::size_t token, const std::string& group,
@@ -129,8 +195,7 @@ bool ClusterModel::may_add_topics(std::size_t token, const std::string& group,
 
 bool ClusterModel::may_join(std::size_t token, const std::string& group,
                             const Names& subscription) const {
-    if (!may_all(token, Need::CONSUME, subscription) ||
-        !may_start_group(token, group, subscription))
+    if (!may_all(token, Need::CONSUME, subscription) || !may_use_name(token, group, subscription))
         return false;
     if (users.contains(token)) return true;
     if (may_all(token, Need::CONSUME, topics_of(group))) return true;

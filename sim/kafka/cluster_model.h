@@ -71,7 +71,16 @@ struct ClusterModel {
     // These two take SEE, MOVE or DELETE. The first does not look at the group's topics, which only the leader knows.
     bool may_name_group(std::size_t token, Need need, const std::string& group) const;
     bool may_use_group(std::size_t token, Need need, const std::string& group) const;
-    // False if the request would give a group its first topics under a name that another token has reserved.
+    // The two halves of may_use_group: for a group's topics, and for members that have none.
+    bool may_use_topics_of(std::size_t token, Need need, const std::string& group) const;
+    std::int16_t worker_group_error(std::size_t token, Need need, const std::string& group) const;
+    bool has_workers(const std::string& group) const;
+    bool has_reserved(std::size_t token, const std::string& group) const;
+    // False if others have reserved the name, and none of them may read these topics.
+    bool may_use_name(std::size_t token, const std::string& group, const Names& names) const;
+    // Removes the members for which it is false.
+    void expel_intruders(const std::string& name, MonoTime now);
+    // False if the request would give a group its first topics under a name that it may not use.
     bool may_start_group(std::size_t token, const std::string& group, const Names& names) const;
     bool may_add_topics(std::size_t token, const std::string& group, const Names& names) const;
     bool may_join(std::size_t token, const std::string& group, const Names& subscription) const;
@@ -84,6 +93,8 @@ struct ClusterModel {
         return may_on_cluster(token, operation) ? NO_ERROR : CLUSTER_AUTHORIZATION_FAILED;
     }
     Names topics_of(const std::string& group) const;
+    // Also of a revoked token.
+    const Permissions& rights_of(std::size_t token) const;
 
     // Rights come before existence, except that an unknown id has no name to check.
     std::int16_t topic_error(std::size_t token, Need need, const std::string& topic,

@@ -243,7 +243,7 @@ void step_init_producer(Trial& trial) {
     if (const ClusterModel& model = trial.model;
         model.users.contains(route.token) &&
         !model.may_on_cluster(route.token, acl::IDEMPOTENT_WRITE) &&
-        !model.acls.allows_some_write(model.users.at(route.token)))
+        !model.acls.allows_some_topic(model.users.at(route.token), acl::WRITE))
         return trial.talk.check(route, InitProducerId(), {CLUSTER_AUTHORIZATION_FAILED});
     const auto given = trial.talk.call(route, InitProducerId());
     trial.talk.expect(given.error == NO_ERROR && given.producer_id >= 0 &&
@@ -272,6 +272,7 @@ void step_replace_token(Trial& trial) {
                       "a token can be revoked");
     trial.model.revoked_tokens.insert(trial.model.tokens.extract(route.token));
     add_token(trial, owner);
+    follow_rights_change(trial);
     pass_time(trial, milliseconds(300));
     for (const char* rule :
          {"revoking a token closes its connections", "a revoked token cannot log in"}) {

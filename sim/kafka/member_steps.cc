@@ -222,14 +222,19 @@ void cooperate(Trial& trial, const std::string& name) {
 
 std::int16_t member_error(Trial& trial, Route route, const Membership& claim) {
     if (claim.group.empty()) return INVALID_GROUP_ID;
-    const std::int16_t error = trial.group_error(route, Need::MOVE, claim.group);
-    if (error == GROUP_AUTHORIZATION_FAILED &&
-        trial.model.may_name_group(route.token, Need::MOVE, claim.group)) {
-        ModelGroup& group = trial.model.groups.at(claim.group);
-        group.leave({claim.member_id}, trial.now());
-        group.settle_protocol(trial.now());
-    }
-    return error;
+    ClusterModel& model = trial.model;
+    ModelGroup* group = model.find_group(claim.group);
+    if (group == nullptr || route.broker != trial.leader ||
+        !model.may_name_group(route.token, Need::MOVE, claim.group))
+        return trial.group_error(route, Need::MOVE, claim.group);
+    group->classic.learn_token(claim.member_id, route.token);
+    if (group->modern) group->modern->learn_token(claim.member_id, route.token);
+    model.expel_intruders(claim.group, trial.now());
+    if (model.may_use_topics_of(route.token, Need::MOVE, claim.group))
+        return trial.group_error(route, Need::MOVE, claim.group);
+    group->leave({claim.member_id}, trial.now());
+    group->settle_protocol(trial.now());
+    return GROUP_AUTHORIZATION_FAILED;
 }
 
 Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since) {

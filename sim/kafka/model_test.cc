@@ -170,7 +170,10 @@ void run_trial(Trial& trial, Site& site, Focus focus) {
     if (focus == Focus::EXPIRY) return let_groups_expire(trial);
     if (focus == Focus::TRANSACTIONS) return run_transaction_trial(trial, site);
     add_tokens(trial);
-    if (focus == Focus::RIGHTS) return run_rights_trial(trial);
+    if (focus == Focus::RIGHTS) {
+        run_rights_trial(trial);
+        return revoke_during_requests(trial);
+    }
     for (int round = 0; round < ROUND_COUNT && trial.goes_on(); ++round) {
         if (round > 0) step_change_leader(trial);
         run_round(trial, focus);
@@ -179,7 +182,8 @@ void run_trial(Trial& trial, Site& site, Focus focus) {
     if (focus == Focus::GROUPS && trial.cluster.brokers().size() == 1 && trial.rng.one_in(3))
         leave_groups_idle(trial);
     restart_cluster(trial);
-    if (focus == Focus::RECORDS) share_a_topic_with_native_clients(trial);
+    if (focus == Focus::RECORDS) return share_a_topic_with_native_clients(trial);
+    revoke_during_requests(trial);
 }
 
 }  // namespace

@@ -48,6 +48,7 @@ bool ModernGroup::take_over(const ClassicGroup::Generation& classic, MonoTime no
         member.instance_id = old.request.member.instance_id;
         member.interest = {topics_in(old.request)};
         member.token = old.token;
+        if (old.is_identified) member.admitted_as = old.token;
         member.epoch = epoch_;
         member.assigned = member.target = partitions;
         member.rebalance_timeout = milliseconds(old.request.rebalance_timeout_ms);
@@ -75,6 +76,7 @@ std::optional<ClassicGroup::Generation> ModernGroup::hand_back() const {
         classic.members[id] = {
             *member.classic, member.token, classic_assignment(*member.classic, member.owned()), {}};
         classic.members[id].request.member.instance_id = member.instance_id;
+        classic.members[id].is_identified = member.admitted_as.has_value();
     }
     return epochs.size() == 1 ? std::optional(classic) : std::nullopt;
 }
@@ -104,6 +106,7 @@ ConsumerGroupHeartbeat::Response ModernGroup::beat(const ConsumerGroupHeartbeat&
         joins || request.assignor ? request.assignor : members_.at(id).assignor;
     Member& member = seat(request.member, interest, vote, arrival);
     member.classic.reset();
+    if (joins) member.admitted_as = arrival.token;
     if (joins || request.rack) member.rack = request.rack;
     if (request.rebalance_timeout_ms != -1)
         member.rebalance_timeout = milliseconds(request.rebalance_timeout_ms);
@@ -147,6 +150,7 @@ JoinGroup::Response ModernGroup::join(const JoinGroup& request, const Arrival& a
         return {.error = MEMBER_ID_REQUIRED, .member_id = id};
     Member& member = seat(request.member, {topics_in(request)}, std::nullopt, arrival);
     member.classic = request;
+    member.admitted_as = arrival.token;
     member.rack.reset();
     member.rebalance_timeout = milliseconds(request.rebalance_timeout_ms);
     advance(member, needs_id ? Partitions() : existing(first_subscription(request).owned), 0,
@@ -251,6 +255,7 @@ ModernGroup::Member& ModernGroup::seat(const Membership& claim, const Interest& 
     member.token = arrival.token;
     member.heard_at = arrival.at;
     const bool has_new_interest = std::exchange(member.interest, interest) != interest;
+    if (has_new_interest) member.admitted_as = arrival.token;
     update_targets(std::exchange(was_classic_, false) || is_new || has_new_interest ||
                    assignor() != assignor_before);
     return member;
@@ -358,7 +363,15 @@ void ModernGroup::reload(MonoTime now) {
         member.overdue_at = member.revoked.empty() ? NEVER : now + member.rebalance_timeout;
         member.told.reset();
         if (member.classic) member.token = 0;
+        member.admitted_as.reset();
     }
+}
+
+void ModernGroup::learn_token(const std::string& member_id, std::size_t token) {
+    const auto found = members_.find(member_id);
+    if (found == members_.end() || found->second.admitted_as) return;
+    found->second.admitted_as = token;
+    if (found->second.classic) found->second.token = token;
 }
 
 // --- queries

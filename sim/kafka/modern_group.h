@@ -27,6 +27,8 @@ class ModernGroup {
         NullableString assignor;
         Interest interest;
         std::size_t token = 0;
+        // With which it last joined or changed its interest. Nothing if this leader does not know it.
+        std::optional<std::size_t> admitted_as;
         std::int32_t epoch = 0;
         std::int32_t previous_epoch = 0;
         Partitions assigned;
@@ -55,6 +57,7 @@ class ModernGroup {
     SyncGroup::Response sync(const SyncGroup& request, MonoTime now);
     std::int16_t heartbeat(const Membership& claim, MonoTime now);
     std::int16_t leave(const LeaveGroup::Member& name);
+    void learn_token(const std::string& member_id, std::size_t token);
     std::int16_t commit_error(const Membership& claim, int version,
                               const Partitions& partitions) const;
     std::int16_t fetch_error(const OffsetFetch::Asked& asked) const;

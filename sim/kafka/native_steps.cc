@@ -35,6 +35,9 @@ std::optional<ErrorCode> directory_error(const ClusterModel& model, std::size_t 
     if (!model.may_name_group(token, Need::MOVE, name) ||
         !model.may_all(token, need == Need::SEE ? Need::MOVE : need, model.topics_of(name)))
         return ErrorCode::NOT_AUTHORIZED;
+    if (model.has_workers(name) && !model.has_reserved(token, name) &&
+        !model.may(token, Need::MOVE, ""))
+        return ErrorCode::NOT_AUTHORIZED;
     if (need == Need::SEE || model.groups.at(name).is_empty()) return ACCEPTED;
     return ErrorCode::GROUP_EXISTS_MISMATCH;
 }

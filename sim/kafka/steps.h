@@ -126,6 +126,12 @@ void step_revoke_password(Trial& trial);
 void add_users(Trial& trial);
 void read_back_users(Trial& trial);
 
+// revocation_steps.cc
+// After a change of the tokens or ACLs, and before any other request about a group.
+void follow_rights_change(Trial& trial);
+// The model does not follow it, so it ends a trial.
+void revoke_during_requests(Trial& trial);
+
 // rights_trial.cc
 void run_rights_trial(Trial& trial);
 

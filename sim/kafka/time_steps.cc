@@ -16,6 +16,7 @@ void compare_due_responses(Trial& trial) {
     Conversation& talk = trial.talk;
     const GroupOutbox due = std::exchange(trial.model.outbox, {});
     for (const auto& [id, predicted] : due.joins) {
+        if (trial.cut_off.erase(id) > 0) continue;
         auto seen = talk.receive<JoinGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
         if (seen.error != NO_ERROR)
             seen = {.error = seen.error,
@@ -24,6 +25,7 @@ void compare_due_responses(Trial& trial) {
         talk.compare(predicted, seen);
     }
     for (const auto& [id, predicted] : due.syncs) {
+        if (trial.cut_off.erase(id) > 0) continue;
         auto seen = talk.receive<SyncGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
         if (seen.head.error != NO_ERROR) seen = {seen.head, seen.assignment};
         talk.compare(predicted, seen);

@@ -92,7 +92,8 @@ Route Trial::draw_route_to_any(const Api& api, int version_min) {
 std::int16_t Trial::group_error(Route route, Need need, const std::string& group) const {
     if (route.broker != leader && model.may_name_group(route.token, need, group))
         return NOT_COORDINATOR;
-    return model.may_use_group(route.token, need, group) ? NO_ERROR : GROUP_AUTHORIZATION_FAILED;
+    if (!model.may_use_topics_of(route.token, need, group)) return GROUP_AUTHORIZATION_FAILED;
+    return model.worker_group_error(route.token, need, group);
 }
 
 }  // namespace mortar::sim::kafka_wire

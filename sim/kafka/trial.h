@@ -72,7 +72,8 @@ struct Trial {
     bool has_transactions = false;
     std::size_t leader = 0;
     MonoTime leads_since;
-    std::map<RequestId, ExchangePtr> waiting;         // JoinGroup and SyncGroup
+    std::map<RequestId, ExchangePtr> waiting;  // JoinGroup and SyncGroup
+    std::set<RequestId> cut_off;               // those that lost their right while they waited
     std::map<std::string, Membership> known_members;  // by id, also those that are gone
     std::set<std::int64_t> producer_ids;
     std::uint64_t text_count = 0;

@@ -30,20 +30,35 @@ class LoginOutage(RightsCase):
         self.wait_until(functools.partial(have_received, "e"), "the first records")
         for node in others:
             node.kill()
+        self.await_errors(consumers, "ECONNREFUSED")
         survivor.start()
-        self.wait_until(lambda: all(reason in survivor.log.read_text() for reason in ('reason="leader unknown', "could not ask the leader")), "failed logins")
+        self.await_errors(consumers, "Closed connection", "ECONNRESET", "EPIPE")
         for node in others:
             node.start()
         self.cli("produce", "orders", given="after\n")
         self.wait_until(functools.partial(have_received, "after"), "the record after the outage")
 
-    def test_a_token_that_cannot_be_checked_gets_no_rights(self):
+    def await_errors(self, consumers, *texts):
+        """Until each consumer has logged one of these texts again."""
+        def counts():
+            return [sum(consumer.errors.read_text().count(text) for text in texts) for consumer in consumers]
+
+        earlier = counts()
+        self.wait_until(lambda: all(now > before for now, before in zip(counts(), earlier, strict=True)), " or ".join(texts))
+
+    def test_a_login_that_cannot_be_checked_gets_no_rights_and_no_error(self):
         self.start_secured(3)
-        survivor, *others = self.cluster.nodes
-        for node in others:
-            node.kill()
-        self.wait_until(lambda: self.dial(survivor).call("SaslHandshake", mechanism="SCRAM-SHA-256") == CLOSED, "the end of the lease")
-        self.assertEqual(self.as_token("mqn_" + "0" * 64, survivor).call("InitProducerId"), CLOSED)
+        leader = self.cluster.leader()
+        survivor, other = (node for node in self.cluster.nodes if node is not leader)
+        scram, plain = self.dial(survivor), self.dial(survivor)
+        for client in scram, plain:
+            self.assertEqual(client.call("ApiVersions")["error"], "NONE")
+        other.kill()
+        leader.kill()
+        scram.send("SaslHandshake", mechanism="SCRAM-SHA-256")
+        plain.call("SaslHandshake", mechanism="PLAIN")
+        self.assertEqual(plain.call("SaslAuthenticate", data=b"\0user\0mqn_unknown")["error"], "NONE")
+        self.assertEqual((scram.receive(), plain.call("InitProducerId")), (CLOSED, CLOSED))
 
 
 if __name__ == "__main__":

@@ -29,6 +29,23 @@ constexpr const char* AUTHORITY_CERTIFICATE_PATH = "ca/ca.pem";
 constexpr const char* JAVA_PROPERTIES_PATH = "client/kafka.properties";
 constexpr const char* LIBRDKAFKA_PROPERTIES_PATH = "client/librdkafka.properties";
 
+// A client leaves a leader that hangs only when a request times out. Java's transactional producer can wait three times in a row:
+// for a batch, and for a connection to each of its coordinators. Java also asks for metadata on a connection that it is opening, so
+// it must not dial that leader again before it has dialed another node.
+constexpr const char* JAVA_TIMEOUTS =
+    "# With these, a client leaves a leader that hangs within 15 seconds.\n"
+    "request.timeout.ms=5000\n"
+    "socket.connection.setup.timeout.ms=3000\n"
+    "socket.connection.setup.timeout.max.ms=10000\n"
+    "reconnect.backoff.ms=1000\n"
+    "reconnect.backoff.max.ms=1000\n";
+// librdkafka's transactional producer can wait twice: for its coordinator, and for the metadata that it asks of the same node.
+constexpr const char* LIBRDKAFKA_TIMEOUTS =
+    "# With this, a client leaves a leader that hangs within 15 seconds.\n"
+    "socket.timeout.ms=5000\n"
+    "# Otherwise a batch that times out can be stored twice. Consumers warn that they ignore it.\n"
+    "enable.idempotence=true\n";
+
 // Apple's systems refuse more than 825 days, and a certificate is backdated by one.
 constexpr std::uint32_t APPLE_CERTIFICATE_DAYS_MAX = 824;
 
@@ -103,7 +120,8 @@ std::string java_properties(const ClusterHosts& hosts, const std::string& token,
                "username=\"token\" password=\"{}\";\n"
                "ssl.truststore.type=PEM\n"
                "ssl.truststore.certificates={}\n",
-               token, ca_pem);
+               token, ca_pem) +
+           JAVA_TIMEOUTS;
 }
 
 // librdkafka needs the line breaks of a certificate, which a value in this file cannot have.
@@ -111,12 +129,14 @@ std::string librdkafka_properties(const ClusterHosts& hosts, const std::string& 
                                   const std::filesystem::path& root) {
     std::error_code ignored;  // without a working directory, no file can be written either
     const std::string ca_path = std::filesystem::absolute(root / "client/ca.pem", ignored);
-    return common_kafka_properties(hosts) + fmt::format(
-                                                "sasl.username=token\n"
-                                                "sasl.password={}\n"
-                                                "# Change this path if you move ca.pem.\n"
-                                                "ssl.ca.location={}\n",
-                                                token, displayable(ca_path));
+    return common_kafka_properties(hosts) +
+           fmt::format(
+               "sasl.username=token\n"
+               "sasl.password={}\n"
+               "# Change this path if you move ca.pem.\n"
+               "ssl.ca.location={}\n",
+               token, displayable(ca_path)) +
+           LIBRDKAFKA_TIMEOUTS;
 }
 
 // Returns a row for each node.

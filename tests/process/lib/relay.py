@@ -33,7 +33,8 @@ class Direction:
 
     def __init__(self):
         self.delay_s = self.bytes_per_s = self.free_at = self.carried_bytes = 0
-        self.lock = threading.Lock()
+        self.lock, self.is_connected = threading.Lock(), threading.Event()
+        self.is_connected.set()
 
     def chunk_bytes(self):
         return min(max(int(self.bytes_per_s * CHUNK_S), 512), CHUNK_BYTES_MAX) if self.bytes_per_s else CHUNK_BYTES_MAX
@@ -58,14 +59,15 @@ class Direction:
         chunks.put(None)
         delivery.join()
 
-    @staticmethod
-    def deliver(chunks, source, target):
+    def deliver(self, chunks, source, target):
         for due, chunk in iter(chunks.get, None):
             sleep_until(due)
+            self.is_connected.wait()
             try:
                 target.sendall(chunk)
             except OSError:
                 shut_down(source)
+        self.is_connected.wait()
         shut_down(target, socket.SHUT_WR)
 
 
@@ -85,8 +87,15 @@ class Relay:
         for direction in (self.forward, self.back):
             direction.delay_s, direction.bytes_per_s = round_trip_ms / 2000, mbit_per_s * 125_000
 
+    def cut(self):
+        """Nothing arrives any more, not even the end of a connection."""
+        for direction in (self.forward, self.back):
+            direction.is_connected.clear()
+
     def close(self):
         """Connections last until either side closes them."""
+        for direction in (self.forward, self.back):
+            direction.is_connected.set()
         shut_down(self.listener)
 
     def accept(self):

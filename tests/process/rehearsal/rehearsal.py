@@ -1,4 +1,4 @@
-"""Overloads three real nodes on slow disks and links, with retention on, through restarts and stalls."""
+"""Runs real clients against three real nodes on slow disks and links: under overload, or with --fault through a lasting fault."""
 
 import argparse
 import collections
@@ -15,8 +15,11 @@ from pathlib import Path
 sys.path[1:1] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "kafka")]
 import install_clients
 from applications import KAFKA_CLIENTS
+from availability import PAUSE_S_MAX, SILENT_PAUSE_S_MAX, rehearse_faults
 from faults import OUTAGE_S, Faults
+from lasting_faults import FAULTS
 from monitor import MEMORY_BYTES_MAX, Monitor, leader_changes
+from paced_clients import DRIVERS
 from slow_cluster import SlowCluster, sync_library
 from topics import MIB, Capped, Queue, Table, Transactional
 
@@ -24,9 +27,12 @@ FAULT_INTERVAL_S = 30
 # Longer than librdkafka keeps a record in its queue.
 DRAIN_S_MAX = 330
 PATIENCE_S = 90
+OVERLOAD_PAUSE_S_MAX = 30
 LACKING = 77
+FAULT_LIST = "\n".join(f"  {name:15}{fault.__doc__}" for name, fault in FAULTS.items())
 HELP = f"""
-librdkafka, franz-go and native producers send as fast as they can. They have default settings, except for two librdkafka
+Under overload, librdkafka, franz-go and native producers send as fast as they can, with retention on.
+They have default settings, except for two librdkafka
 producers that compress, and one that is idempotent and has no message timeout. After each {FAULT_INTERVAL_S} s without a fault,
 a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
 
@@ -36,11 +42,23 @@ a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. 
   - a node exits, or uses more disk or memory than the manual says;
   - a client gets no result for longer than --pause-max.
 
+With --fault, each client has an idempotent producer of ten records a second, and a consumer of all records. Kafka clients use TLS,
+and either their default properties or those that `mortarmq cluster init --kafka` generates; franz-go takes its options from
+docs/kafka.md. Each fault gets a new cluster, and lasts for --seconds and then until all clients work again:
+
+{FAULT_LIST}
+
+A pause is the time without a result, or the time that a record waits for its acknowledgement, or from then for its delivery.
+The run fails if a record is refused, lost, altered, doubled or reordered, or if a client pauses for more than {PAUSE_S_MAX} s. For a frozen
+leader the limit is {SILENT_PAUSE_S_MAX} s, and Kafka clients with default properties may pause for longer and let records expire.
+
 Exit 0 when all holds, 1 for a violation, 2 for wrong arguments, {LACKING} when a program is missing. A failed run keeps its logs.
 
 examples:
   tools/rehearsal
   tools/rehearsal --minutes 2 --mbit 500 --bin /opt/mortarmq/bin
+  tools/rehearsal --fault all
+  tools/rehearsal --fault frozen-leader --properties generated --clients java,native
 """
 
 
@@ -133,7 +151,7 @@ class Rehearsal:
         for topic in self.topics:
             topic.check_records(leader_changes(self.cluster))
         for each in self.producers() + self.consumers():
-            if each.longest_pause_s > self.options.pause_max:
+            if each.longest_pause_s > (self.options.pause_max or OVERLOAD_PAUSE_S_MAX):
                 self.report(f"{each.name} paused", f"for {each.longest_pause_s:.1f} s")
 
     def print_summary(self):
@@ -154,36 +172,57 @@ def positive(text):
     return number
 
 
+def names_from(choices):
+    def parse(text):
+        names = list(choices) if text == "all" else list(dict.fromkeys(text.split(",")))
+        if unknown := [name for name in names if name not in choices]:
+            raise argparse.ArgumentTypeError(f"{unknown[0]!r} is not one of {', '.join(choices)}, or all")
+        return names
+
+    return parse
+
+
 def parse_options():
     parser = argparse.ArgumentParser(prog="tools/rehearsal", description=__doc__, epilog=HELP,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--bin", type=Path, default=Path(__file__).resolve().parents[3] / "build/bin", metavar="DIR",
                         help="the directory of mortarmqd and mortarmq (default: build/bin)")
     parser.add_argument("--seed", type=int, default=1, metavar="N", help="selects the order of the faults (default: 1)")
-    for name, default, meaning in (("--minutes", 15, "duration of the load"), ("--mbit", 100, "Mbit/s between two nodes"),
-                                   ("--round-trip-ms", 20, "round trip between two nodes"), ("--sync-ms", 5, "added to each sync"),
-                                   ("--pause-max", 30, "seconds that a client may go without a result")):
+    for name, default, meaning in (("--minutes", 15, "duration of the load"), ("--mbit", 100, "Mbit/s between two nodes under overload, or to a node that catches up"),
+                                   ("--round-trip-ms", 20, "round trip between two nodes"), ("--sync-ms", 5, "added to each sync")):
         parser.add_argument(name, type=positive, default=default, metavar="N", help=f"{meaning} (default: {default})")
+    parser.add_argument("--pause-max", type=positive, metavar="N",
+                        help=f"seconds that a client may pause (default: {OVERLOAD_PAUSE_S_MAX}, or the fault's limit)")
+    lasting = parser.add_argument_group("lasting faults")
+    lasting.add_argument("--fault", type=names_from(FAULTS), metavar="NAMES", help="faults to run in turn, with commas, or all")
+    for name, choices in (("--clients", [*DRIVERS, "native"]), ("--properties", ["default", "generated"])):
+        lasting.add_argument(name, type=names_from(choices), default="all", metavar="NAMES", help=f"of {','.join(choices)} (default: all)")
+    lasting.add_argument("--transactions", action="store_true", help="each Kafka client also copies the records in transactions")
+    lasting.add_argument("--seconds", type=positive, default=20, metavar="N", help="least duration of a fault (default: 20)")
+    lasting.add_argument("--backlog-mib", type=positive, default=2048, metavar="N", help="size of the backlog (default: 2048)")
     return parser.parse_args()
 
 
-def prepare(programs):
+def prepare(programs, drivers):
     for name in ("mortarmqd", "mortarmq"):
         if not (programs / name).is_file():
             raise FileNotFoundError(f"there is no {name} in {programs}: build it, or give --bin")
     sync_library(programs)
-    for driver, _ in KAFKA_CLIENTS.values():
+    for driver in drivers:
         install_clients.DRIVER_COMMANDS[driver]()
 
 
 def main():
     options = parse_options()
     try:
-        prepare(options.bin)
+        prepare(options.bin, [DRIVERS[name] for name in options.clients if name != "native"] if options.fault
+                else [driver for driver, _ in KAFKA_CLIENTS.values()])
     except (FileNotFoundError, install_clients.Unavailable, install_clients.Missing) as reason:
         print(reason, file=sys.stderr)
         return LACKING
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    if options.fault:
+        return rehearse_faults(options)
     root = Path(tempfile.mkdtemp(prefix="mortarmq-rehearsal-"))
     with SlowCluster(options.bin.resolve(), root / "cluster", 3, options.sync_ms, options.round_trip_ms, options.mbit,
                      memory_max_bytes=MEMORY_BYTES_MAX) as cluster:

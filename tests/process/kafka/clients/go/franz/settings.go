@@ -35,6 +35,8 @@ func settings() (options []kgo.Opt) {
 			options = append(options, kgo.ProduceRequestTimeout(duration()))
 		case "FetchMaxWait":
 			options = append(options, kgo.FetchMaxWait(duration()))
+		case "MetadataMaxAge":
+			options = append(options, kgo.MetadataMaxAge(duration()))
 		case "MetadataMinAge":
 			options = append(options, kgo.MetadataMinAge(duration()))
 		}

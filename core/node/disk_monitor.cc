@@ -1,11 +1,13 @@
 #include "core/node/disk_monitor.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "core/fiber/deadline.h"
 #include "core/log/layout.h"
 #include "core/log/whole_file.h"
 #include "core/produce/admission.h"
+#include "core/replica/disk_ranking.h"
 
 namespace mortar {
 namespace {
@@ -13,9 +15,11 @@ namespace {
 constexpr const char* PROBE_PATH = "replica/probe";
 // A disk counts as failing for this long after an error.
 constexpr Duration FAILURE_MEMORY = seconds(5);
-// One probe that takes this long counts by itself.
-constexpr Duration PROBE_HANGS_AFTER = seconds(3);
-// So does any other operation. It gets longer, because it may have much more to write.
+constexpr Duration SLOW_PROBE = milliseconds(SLOW_SYNC_MS);
+// Slow probes in a row count once they have taken this long, even if there is only one. The wait for the first probe and the
+// leader's handover add up to 2.5 s to the pause that clients see.
+constexpr Duration PROBE_HANGS_AFTER = milliseconds(1'500);
+// Any other operation gets longer, because it may have much more to write.
 constexpr Duration OPERATION_HANGS_AFTER = seconds(10);
 // This part of the reserve is released only by a start.
 constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
@@ -37,6 +41,8 @@ void DiskMonitor::run(Fiber& fiber) {
     Result<void> waited;
     bool was_full = false;
     while (!waited.is(ErrorCode::CANCELLED)) {
+        // A disk that hangs may stop any of these calls, so they all count as the probe.
+        probing_since_ = env_.clock.now();
         sample_space(fiber);
         if (space_ && is_space_low(*space_) != was_full) {
             was_full = !was_full;
@@ -44,10 +50,15 @@ void DiskMonitor::run(Fiber& fiber) {
         }
         if (space_ && options_.has_journal()) keep_reserve(fiber);
         const Result<void> probed = options_.has_peers ? probe(fiber) : Result<void>();
+        const Duration took = env_.clock.now() - std::exchange(probing_since_, NEVER);
+        if (options_.has_peers) probes_[probe_count_++ % probes_.size()] = took;
         // A blank node has no directory for the probe yet.
         if ((!probed.ok() && !probed.is(ErrorCode::NOT_FOUND)) || options_.has_failed_log())
             failing_until_ = deadline_after(env_.clock, FAILURE_MEMORY);
-        const MonoTime next = deadline_after(env_.clock, SPACE_SAMPLE_INTERVAL);
+        // The next probe tells a single slow sync from a slow disk, so it follows at once.
+        const bool is_slow = options_.has_peers && took >= SLOW_PROBE;
+        const MonoTime next =
+            deadline_after(env_.clock, is_slow ? Duration{} : SPACE_SAMPLE_INTERVAL);
         while ((waited = sample_wanted_.wait(fiber, next)).ok())
             sample_space(fiber);
     }
@@ -55,10 +66,11 @@ void DiskMonitor::run(Fiber& fiber) {
 }
 
 void DiskMonitor::sample_space(Fiber& fiber) {
-    // A disk that hangs may stop this call, and the probe would never begin.
-    probing_since_ = env_.clock.now();
+    // This call may also hang between two probes.
+    const MonoTime before =
+        std::exchange(probing_since_, std::min(probing_since_, env_.clock.now()));
     const Result<DiskSpace> space = env_.disk.space(fiber);
-    probing_since_ = NEVER;
+    probing_since_ = before;
     if (!space.ok()) return;
     space_ = *space;
     const std::uint64_t left =
@@ -70,8 +82,15 @@ peer::DiskReport DiskMonitor::report() const {
     const MonoTime now = env_.clock.now();
     // The fastest of several, so that one slow sync moves no leader.
     Duration sync = *std::ranges::min_element(probes_);
-    if (probing_since_ != NEVER && now - probing_since_ >= PROBE_HANGS_AFTER)
-        sync = now - probing_since_;
+    Duration longest = probing_since_ == NEVER ? Duration{} : now - probing_since_;
+    Duration slow_for = longest;
+    for (std::size_t age = 1; age <= std::min(probe_count_, probes_.size()); ++age) {
+        const Duration took = probes_[(probe_count_ - age) % probes_.size()];
+        if (took < SLOW_PROBE) break;
+        slow_for = slow_for + took;
+        longest = std::max(longest, took);
+    }
+    if (slow_for >= PROBE_HANGS_AFTER) sync = longest;
     if (const Duration wait = options_.longest_wait(); wait >= OPERATION_HANGS_AFTER)
         sync = std::max(sync, wait);
     return {space_ && is_space_low(*space_), now < failing_until_,
@@ -111,14 +130,11 @@ Result<void> DiskMonitor::release_reserve(Fiber& fiber) {
 Result<void> DiskMonitor::probe(Fiber& fiber) {
     static constexpr std::array<std::byte, SECTOR_BYTES> SECTOR{};
     const ByteSpan part(SECTOR);
-    probing_since_ = env_.clock.now();
     Result<void> synced = [&]() -> Result<void> {
         if (probe_file_ == nullptr)
             probe_file_ = MORTAR_TRY(env_.disk.open(fiber, PROBE_PATH, OpenMode::CREATE));
         return probe_file_->write_and_sync(fiber, 0, std::span(&part, 1));
     }();
-    probes_[probe_count_++ % probes_.size()] =
-        env_.clock.now() - std::exchange(probing_since_, NEVER);
     if (!synced.ok()) probe_file_.reset();
     return synced;
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace mortar::sim {
 
@@ -21,8 +22,9 @@ Result<void> AvailabilityChecker::look() {
 
 bool AvailabilityChecker::works(BrokerNode& broker) {
     SimNode& node = broker.node();
-    return node.alive() && !node.paused() &&
-           node.disk().faults().stalled_until <= node.world().now();
+    const DiskFaults& disk = node.disk().faults();
+    return node.alive() && !node.paused() && disk.stalled_until <= node.world().now() &&
+           disk.delay_max == Duration{};
 }
 
 std::int64_t AvailabilityChecker::link_bytes_per_second(Majority majority) const {
@@ -80,11 +82,11 @@ AvailabilityChecker::oldest_majority(const Traffic& traffic) {
 
 Result<void> AvailabilityChecker::judge(const Traffic& traffic, bool is_producer, MonoTime since,
                                         Majority majority) {
-    const std::size_t awaited =
-        is_producer ? traffic.acknowledged_count() : traffic.settled_count();
-    if (awaited >= traffic.offered_count()) return {};
+    const MonoTime waits_since =
+        is_producer ? traffic.producer_waits_since() : traffic.consumer_waits_since();
+    if (waits_since == NEVER) return {};
     const MonoTime now = world_.now();
-    const Duration wait = now - std::max(since, traffic.offered_at(awaited));
+    const Duration wait = now - std::max(since, waits_since);
     longest_wait_ = std::max(longest_wait_, wait);
     if (wait <= PAUSE_MAX || (silenced_at_ && now - *silenced_at_ <= PAUSE_AFTER_SILENCE_MAX))
         return {};
@@ -95,7 +97,8 @@ Result<void> AvailabilityChecker::judge(const Traffic& traffic, bool is_producer
         fmt::format("the {} {} of topic {} has waited {} ms for message {}, although {} and {} "
                     "work and hold its partition",
                     protocol == ClientProtocol::KAFKA ? "Kafka" : "native",
-                    is_producer ? "producer" : "consumer", plan.topic, wait.to_ms(), awaited,
+                    is_producer ? "producer" : "consumer", plan.topic, wait.to_ms(),
+                    is_producer ? traffic.acknowledged_count() : traffic.settled_count(),
                     brokers_[majority.one]->name(), brokers_[majority.other]->name()));
 }
 

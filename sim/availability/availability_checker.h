@@ -1,10 +1,10 @@
 // AvailabilityChecker: while a majority of the brokers works and holds a partition, no client of that partition waits for long.
 // It asks the simulated machines, disks and links, and never a broker, which majorities there are:
-//   - A broker works if its process runs and its disk responds.
+//   - A broker works if its process runs and its disk neither hangs nor is slowed down.
 //   - A link works if it is not cut and carries twice what the clients offer.
 //   - A broker holds a partition if its disk lacks no more of the acknowledged messages than the link carries in a second.
-// A producer's wait for a message ends with its acknowledgement, and a consumer's with the confirmation of its ACK or commit. Both
-// begin when the message is offered, or later if no majority has lasted since then.
+// A producer's wait for a message ends with its acknowledgement, and a consumer's with the confirmation of its ACK or commit. Only
+// the time for which one majority has lasted counts.
 // Errors: TIMED_OUT, whose detail names the client and the majority.
 #pragma once
 

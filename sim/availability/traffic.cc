@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 namespace mortar::sim {
 
@@ -11,6 +12,7 @@ std::int64_t Traffic::bytes_per_second() const {
 }
 
 void Traffic::advance_to(MonoTime now) {
+    now_ = now;
     for (; next_offer_at_ <= now; next_offer_at_ = next_offer_at_ + plan_.interval) {
         for (const std::size_t value_bytes : burst_)
             offers_.push_back({next_offer_at_, value_bytes});
@@ -40,7 +42,8 @@ Result<void> Traffic::on_acknowledged(std::size_t number, std::uint64_t offset) 
     if (offset != number || number >= offers_.size())
         return make_error(ErrorCode::DAMAGED,
                           fmt::format("message {} is acknowledged at offset {}", number, offset));
-    acknowledged_count_ = std::max(acknowledged_count_, number + 1);
+    while (acknowledged_count_ <= number)
+        offers_[acknowledged_count_++].acknowledged_at = now_;
     return {};
 }
 
@@ -53,6 +56,20 @@ Result<void> Traffic::on_received(std::uint64_t offset, const std::string& value
                           fmt::format("offset {} holds another message", offset));
     received_count_ = std::max<std::size_t>(received_count_, offset + 1);
     return {};
+}
+
+void Traffic::on_settled() {
+    if (std::exchange(settled_count_, received_count_) < received_count_) settled_at_ = now_;
+}
+
+MonoTime Traffic::producer_waits_since() const {
+    return acknowledged_count_ < offers_.size() ? offers_[acknowledged_count_].at : NEVER;
+}
+
+MonoTime Traffic::consumer_waits_since() const {
+    if (settled_count_ == offers_.size()) return NEVER;
+    const Offer& awaited = offers_[settled_count_];
+    return std::min(awaited.acknowledged_at, std::max(awaited.at, settled_at_));
 }
 
 }  // namespace mortar::sim

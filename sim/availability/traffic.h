@@ -32,7 +32,7 @@ class Traffic {
     PartitionKey log() const { return log_; }
     std::int64_t bytes_per_second() const;
 
-    // Offers the messages that have become due.
+    // Offers the messages that have become due. What the clients report until the next call counts as done at this time.
     void advance_to(MonoTime now);
     MonoTime next_offer_at() const { return next_offer_at_; }
     // These messages are offered together with the next regular one.
@@ -49,7 +49,13 @@ class Traffic {
     Result<void> on_acknowledged(std::size_t number, std::uint64_t offset);
     Result<void> on_received(std::uint64_t offset, const std::string& value);
     // The broker has confirmed an ACK or an offset commit that covers all that was received.
-    void on_settled() { settled_count_ = received_count_; }
+    void on_settled();
+
+    // Since when the producer has waited for an acknowledgement; NEVER if it does not wait.
+    MonoTime producer_waits_since() const;
+    // The consumer waits for a message from its acknowledgement on. It also waits whenever it settles nothing although
+    // messages are offered, so that its pause cannot hide behind that of the producer.
+    MonoTime consumer_waits_since() const;
 
     std::size_t acknowledged_count() const { return acknowledged_count_; }
     std::size_t received_count() const { return received_count_; }
@@ -59,11 +65,14 @@ class Traffic {
     struct Offer {
         MonoTime at;
         std::size_t value_bytes = 0;
+        MonoTime acknowledged_at = NEVER;
     };
 
     Plan plan_;
     PartitionKey log_;
     MonoTime next_offer_at_;
+    MonoTime now_;
+    MonoTime settled_at_;
     std::vector<std::size_t> burst_;  // the sizes of its values
     std::vector<Offer> offers_;
     std::size_t acknowledged_count_ = 0;

@@ -28,9 +28,11 @@ class AvailabilityTrial {
                                        &AvailabilityTrial::silence_node,
                                        &AvailabilityTrial::cut_peers,
                                        &AvailabilityTrial::slow_down_link,
-                                       &AvailabilityTrial::hang_disk,
+                                       &AvailabilityTrial::spoil_disk,
                                        &AvailabilityTrial::kill_leader_during_catch_up,
-                                       &AvailabilityTrial::strike_during_catch_up};
+                                       &AvailabilityTrial::strike_during_catch_up,
+                                       &AvailabilityTrial::crash_repeatedly,
+                                       &AvailabilityTrial::cut_peers_repeatedly};
         static_assert(FAULTS.size() == AVAILABILITY_NAMES.size());
         using enum ClientProtocol;
         MORTAR_TRY(watched_.add_traffic({"native", NATIVE, NATIVE}));
@@ -69,8 +71,7 @@ class AvailabilityTrial {
     // The clients still reach every broker.
     Result<void> cut_peers() {
         BrokerNode& victim = *MORTAR_TRY(draw_victim());
-        const Direction direction =
-            rng_.one_in(2) ? Direction::BOTH : static_cast<Direction>(rng_.below(2));
+        const Direction direction = draw_direction();
         if (rng_.one_in(5)) {
             watched_.break_link(victim, cluster_.draw_other(victim), direction, TRIAL_CUT);
         } else {
@@ -97,8 +98,38 @@ class AvailabilityTrial {
         return watched_.watch(seconds(2));
     }
 
-    Result<void> hang_disk() {
-        watched_.hang_disk(*MORTAR_TRY(draw_victim()));
+    Result<void> spoil_disk() {
+        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        if (rng_.one_in(2)) {
+            watched_.hang_disk(victim);
+        } else {
+            watched_.slow_down_disk(victim, milliseconds(rng_.between(300, 4'000)));
+        }
+        return {};
+    }
+
+    Result<void> crash_repeatedly() {
+        return flap([this](BrokerNode& victim, std::int64_t) { return restart(victim); });
+    }
+
+    Result<void> cut_peers_repeatedly() {
+        return flap([this](BrokerNode& victim, std::int64_t period_ms_max) -> Result<void> {
+            watched_.break_peer_links(victim, draw_direction(), TRIAL_CUT);
+            MORTAR_TRY(watch_between(50, period_ms_max));
+            watched_.heal_links();
+            return {};
+        });
+    }
+
+    // One broker keeps failing and returning. Nothing that it does may keep the other two from serving.
+    Result<void> flap(const std::function<Result<void>(BrokerNode&, std::int64_t)>& fail_once) {
+        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        const std::int64_t period_ms_max = rng_.between(500, 3'000);
+        const MonoTime end = cluster_.world().now() + PAUSE_MAX * 3;
+        while (cluster_.world().now() < end) {
+            MORTAR_TRY(fail_once(victim, period_ms_max));
+            MORTAR_TRY(watch_between(0, period_ms_max));
+        }
         return {};
     }
 
@@ -147,6 +178,7 @@ class AvailabilityTrial {
         bulk.add_burst(
             static_cast<std::size_t>(slow.bytes_per_ms * CATCH_UP_MS) / TRIAL_LARGE_VALUE_BYTES,
             TRIAL_LARGE_VALUE_BYTES);
+        MORTAR_TRY(watched_.watch(bulk.plan().interval));
         MORTAR_TRY(watched_.watch_until_caught_up());
         watched_.break_peer_links(behind, Direction::BOTH, slow);
         cluster_.start(behind);
@@ -166,6 +198,11 @@ class AvailabilityTrial {
     Result<BrokerNode*> draw_victim() {
         BrokerNode* found = MORTAR_TRY(leader());
         return rng_.one_in(4) ? &cluster_.draw_other(*found) : found;
+    }
+
+    Direction draw_direction() {
+        if (rng_.one_in(2)) return Direction::BOTH;
+        return rng_.one_in(2) ? Direction::OUTGOING : Direction::INCOMING;
     }
 
     ClientProtocol draw_protocol() {

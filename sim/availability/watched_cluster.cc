@@ -121,13 +121,20 @@ void WatchedCluster::hang_disk(BrokerNode& broker) {
     broker.node().disk().faults().stalled_until = cluster_.world().now() + FOR_GOOD;
 }
 
+void WatchedCluster::slow_down_disk(BrokerNode& broker, Duration delay_max) {
+    cluster_.tell(
+        fmt::format("the disk of {} takes up to {} ms longer", broker.name(), delay_max.to_ms()));
+    broker.node().disk().faults().delay_max = delay_max;
+}
+
 void WatchedCluster::break_link(BrokerNode& broker, BrokerNode& peer, Direction direction,
                                 const PathFault& fault) {
     const auto break_path = [&](BrokerNode& from, BrokerNode& to) {
         cluster_.tell(fmt::format(
             "the path from {} to {} {}", from.name(), to.name(),
             fault.is_blocked ? "is cut" : fmt::format("carries {} kB/s", fault.bytes_per_ms)));
-        cluster_.world().network().break_path(from.node(), to.node(), fault);
+        broken_paths_.push_back(
+            cluster_.world().network().break_path(from.node(), to.node(), fault));
     };
     if (direction != Direction::INCOMING) break_path(broker, peer);
     if (direction != Direction::OUTGOING) break_path(peer, broker);
@@ -143,7 +150,13 @@ void WatchedCluster::break_peer_links(BrokerNode& broker, Direction direction,
 void WatchedCluster::break_links_to_clients(BrokerNode& broker, const PathFault& fault) {
     cluster_.tell("the paths from " + broker.name() + " to the clients have the same fault");
     for (const Client& client : clients_)
-        cluster_.world().network().break_path(broker.node(), client.node, fault);
+        broken_paths_.push_back(
+            cluster_.world().network().break_path(broker.node(), client.node, fault));
+}
+
+void WatchedCluster::heal_links() {
+    cluster_.tell("all paths are healed");
+    cluster_.heal(std::exchange(broken_paths_, {}));
 }
 
 }  // namespace mortar::sim

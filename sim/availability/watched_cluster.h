@@ -1,5 +1,5 @@
 // WatchedCluster is a cluster with steady clients, which the availability checker judges whenever time passes. It also injects
-// the faults of a trial. Nothing heals them.
+// the faults of a trial, which last until the trial heals them.
 // Errors: a violation of availability, the failure of a client, or an expectation that is not met in time.
 #pragma once
 
@@ -40,10 +40,13 @@ class WatchedCluster {
     void freeze(BrokerNode& broker);
     void cut_power(BrokerNode& broker);
     void hang_disk(BrokerNode& broker);
+    // Each operation takes up to this much longer.
+    void slow_down_disk(BrokerNode& broker, Duration delay_max);
     void break_link(BrokerNode& broker, BrokerNode& peer, Direction direction,
                     const PathFault& fault);
     void break_peer_links(BrokerNode& broker, Direction direction, const PathFault& fault);
     void break_links_to_clients(BrokerNode& broker, const PathFault& fault);
+    void heal_links();
 
   private:
     struct Client {
@@ -59,6 +62,7 @@ class WatchedCluster {
     std::deque<Traffic> traffic_;
     std::vector<Client> clients_;
     AvailabilityChecker checker_;
+    std::vector<PathFaultId> broken_paths_;
     std::string failure_;  // of a client
 };
 

@@ -320,7 +320,7 @@ std::vector<Row> broker_rows() {
          DRILL_NAMES.size(),
          one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
         {OPERATOR, "availability", "", "clients of a new cluster must go on during a lasting fault",
-         0, AVAILABILITY_NAMES.size(), one_of({1, 2})},
+         0, AVAILABILITY_NAMES.size(), one_of({1, 2, 3, 3, 4, 4, 5, 6, 6, 7, 7, 8})},
         {OPERATOR, "acceptance", "", "a test on a new cluster", 0, ACCEPTANCE_NAMES.size(),
          one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
                  6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})},

@@ -21,8 +21,9 @@ inline constexpr std::array DRILL_NAMES = {"lost-node",
                                            "deposed-mutation",
                                            "retention-holds"};
 
-inline constexpr std::array AVAILABILITY_NAMES = {
-    "lost-node", "silent-node", "peer-cut", "slow-link", "hung-disk", "backlog", "second-fault"};
+inline constexpr std::array AVAILABILITY_NAMES = {"lost-node",    "silent-node", "peer-cut",
+                                                  "slow-link",    "bad-disk",    "backlog",
+                                                  "second-fault", "crash-loop",  "flapping-link"};
 
 inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit",
                                                 "group-holds",       "reader-holds",

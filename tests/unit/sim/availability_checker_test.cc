@@ -77,6 +77,27 @@ TEST_F(Availability, judges_the_consumer_of_acknowledged_messages) {
                         look_after(seconds(6)).error().detail);
 }
 
+TEST_F(Availability, adds_the_pause_of_the_producer_to_that_of_a_consumer_that_settles_nothing) {
+    ASSERT_TRUE(look_after({}).ok());
+    ASSERT_TRUE(look_after(seconds(4)).ok());
+    acknowledge_all();
+    EXPECT_TRUE(look_after(seconds(1)).ok());
+    EXPECT_FALSE(look_after(milliseconds(1)).ok());
+}
+
+TEST_F(Availability, fails_a_consumer_that_goes_on_but_falls_behind) {
+    ASSERT_TRUE(look_after({}).ok());
+    ASSERT_TRUE(look_after(seconds(1)).ok());
+    traffic().stop();
+    acknowledge_all();
+    for (std::size_t number = 0; number < 2; ++number) {
+        EXPECT_TRUE(look_after(seconds(2)).ok());
+        ASSERT_TRUE(traffic().on_received(number, traffic().value_of(number)).ok());
+        traffic().on_settled();
+    }
+    EXPECT_FALSE(look_after(seconds(2)).ok());
+}
+
 TEST_F(Availability, demands_nothing_of_one_working_disk) {
     node(0).kill();
     node(1).disk().faults().stalled_until = NEVER;

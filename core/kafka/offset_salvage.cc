@@ -3,6 +3,7 @@
 #include "core/kafka/group_table.h"
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
+#include "core/meta/kafka_group_record.h"
 
 namespace mortar::kafka {
 namespace {

@@ -10,9 +10,6 @@
 
 namespace mortar::kafka {
 
-// Deleting this group has no effect: its name is not UTF-8, as those of Kafka clients are.
-inline constexpr std::string_view PLACEHOLDER_GROUP = "\xff lost record";
-
 // Of one segment. No 4 KiB block touches more.
 inline constexpr std::uint64_t SALVAGE_LOST_RECORDS_MAX = 70;
 

@@ -114,16 +114,24 @@ SurvivingSegment::MaybeFound SurvivingSegment::step_over(Fiber& fiber) {
             return none;
         at += MARK_BYTES;
     }
-    const ByteVector head = MORTAR_TRY(read_bytes(fiber, at, STATED_HEAD_BYTES));
-    if (head.size() < STATED_HEAD_BYTES) return none;
-    const CorruptHead stated = stated_head(head);
-    if (looks_like_record(head) && stated.sequence == next_) corrupt_head_ = stated;
-    if (stated.span > sequence_distance(next_, extent_.last)) return none;
-    const std::uint64_t after = at + RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
-    const std::optional<Run> run = MORTAR_TRY(run_at(fiber, after, next_.plus(stated.span)));
-    if (!run) return none;
+    const std::uint64_t own_block = block_floor(at);
+    std::optional<Run> run;
+    for (Sequence sequence = next_; !run;) {
+        const ByteVector head = MORTAR_TRY(read_bytes(fiber, at, STATED_HEAD_BYTES));
+        if (head.size() < STATED_HEAD_BYTES) return none;
+        const CorruptHead stated = stated_head(head);
+        const bool is_plausible = looks_like_record(head) && stated.sequence == sequence;
+        if (is_plausible && sequence == next_) corrupt_head_ = stated;
+        // The next record may be corrupt too, but then its head must show that one begins there.
+        if ((!is_plausible && sequence != next_) ||
+            stated.span > sequence_distance(sequence, extent_.last))
+            return none;
+        at += RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
+        sequence = sequence.plus(stated.span);
+        run = MORTAR_TRY(run_at(fiber, at, sequence));
+    }
     // The block in which the last intact record ends is this log's, and so is one with a valid mark.
-    const bool is_proven = run->first.file_offset != after || block_floor(after) == block_floor(at);
+    const bool is_proven = run->first.file_offset != at || block_floor(at) == own_block;
     const bool is_confirmed = (run->crosses_block || run->reaches_mark) &&
                               run->first.record.timestamp_unix_ms >= previous_unix_ms_;
     return is_proven || is_confirmed ? continue_at(fiber, *run) : none;
@@ -184,8 +192,9 @@ Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fib
         const std::uint64_t at = layout_.batch_start_after(run.end_offset);
         const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
         const Sequence last(sequence.value - 1);
-        run.reaches_mark =
-            last == extent_.last || layout_.read_mark(MarkKind::END, at, mark) == last.value;
+        // A full segment is shortened to its records, and so loses its end mark.
+        run.reaches_mark = mark.empty() || last == extent_.last ||
+                           layout_.read_mark(MarkKind::END, at, mark) == last.value;
     }
     return std::optional(run);
 }

@@ -55,7 +55,7 @@ class SurvivingSegment {
         RecordScan::Found first;
         std::uint64_t end_offset = 0;
         bool crosses_block = false;  // a checksum then ties two blocks together
-        bool reaches_mark = false;   // the next mark of this file continues its sequences
+        bool reaches_mark = false;   // the file continues it after a mark, or ends with it
     };
 
     explicit SurvivingSegment(Extent extent) : extent_(extent), next_(extent.base) {}

@@ -22,6 +22,9 @@ enum class GroupRecord : std::uint8_t {
     TRANSACTION_DELETED = 10,
 };
 
+// Deleting this group has no effect: its name is not UTF-8, as those of Kafka clients are.
+inline constexpr std::string_view PLACEHOLDER_GROUP = "\xff lost record";
+
 struct GroupRecordHead {
     GroupRecord type;
     std::string_view group;

@@ -8,6 +8,7 @@
 #include "core/log/journal.h"
 #include "core/log/segment_rewrite.h"
 #include "core/log/whole_file.h"
+#include "core/partition/window_file.h"
 
 namespace mortar {
 namespace {
@@ -39,6 +40,33 @@ bool is_fault_of_one_log(Fiber& fiber, Disk& disk, const Result<void>& opened) {
     return (opened.is(ErrorCode::IO_ERROR) || opened.is(ErrorCode::PERMISSION_DENIED)) &&
            disk.list(fiber, "topics").ok() && disk.sync_folder(fiber, "topics").ok() &&
            read_file_start(fiber, disk, "replica/state", 1).ok();
+}
+
+// A rewrite that stops before the end of the old file drops the rest, which no peer may have. The limit may have been lowered.
+std::uint64_t rewrite_bytes_max(const PartitionLog& log, std::uint64_t segment_max_bytes,
+                                const DamagedPart& part) {
+    for (const SegmentExtent& segment : log.extents()) {
+        if (segment.last >= part.first) return std::max(segment_max_bytes, segment.size_bytes);
+    }
+    return segment_max_bytes;
+}
+
+bool has_gap(ByteSpan records) {
+    for (Result<Record> record = parse_unverified_record(records); record.ok();
+         record = parse_unverified_record(records)) {
+        if (record->kind == RecordKind::GAP) return true;
+        records = records.subspan(record_bytes(*record));
+    }
+    return false;
+}
+
+// A gap may stand in for records that were given up. The saved windows would still know their transactions.
+Result<void> remove_saved_windows(Fiber& fiber, Disk& disk, const std::string& directory) {
+    const Result<void> removed =
+        disk.remove(fiber, join_path(directory, std::string(WINDOW_FILE_NAME)));
+    if (removed.is(ErrorCode::NOT_FOUND)) return {};
+    MORTAR_TRY(removed);
+    return disk.sync_folder(fiber, directory);
 }
 
 }  // namespace
@@ -166,12 +194,15 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
     SegmentRewrite rewritten = MORTAR_TRY(SegmentRewrite::begin(
         fiber, env_, partition_folder(key), *part, log->cut_id(), log->writes_blocks()));
     rewritten.keep_truncation_points(log->truncation_points());
-    while (rewritten.last() < through &&
-           !rewritten.end_if_full(opener_.options().segment_max_bytes)) {
+    const std::uint64_t bytes_max =
+        rewrite_bytes_max(*log, opener_.options().segment_max_bytes, *part);
+    bool has_gaps = false;
+    while (rewritten.last() < through && !rewritten.end_if_full(bytes_max)) {
         const ByteVector records = MORTAR_TRY(fetch(fiber, rewritten.last().next(), through));
         // The directory was converted meanwhile, and these records may need the block layout.
         if (log->writes_blocks() != rewritten.layout().has_blocks()) return changed_meanwhile(key);
         MORTAR_TRY(rewritten.add(fiber, records));
+        has_gaps = has_gaps || has_gap(records);
     }
     if (!part->is_at_end && rewritten.last() > part->last) {
         return make_error(
@@ -184,6 +215,7 @@ Result<void> LogReopener::repair_part(Fiber& fiber, PartitionKey key, Sequence t
     if (rewritten.last() > through && !(part->is_at_end && through == part->last))
         return make_error(ErrorCode::MALFORMED_PAYLOAD, "more records than asked for");
     MORTAR_TRY(rewritten.sync(fiber));
+    if (has_gaps) MORTAR_TRY(remove_saved_windows(fiber, env_.disk, partition_folder(key)));
 
     const Turn turn = MORTAR_TRY(take_turn(fiber, key));
     partition = find_(key);

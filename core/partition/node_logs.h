@@ -63,6 +63,13 @@ class NodeLogs final : public ReplicatedLogs {
                                  LogEnd through) override {
         return salvage::discard_through(fiber, {env, partitions_, journal_, key}, through);
     }
+    Result<std::shared_ptr<SurvivingRecords>> open_survivors(Fiber& fiber,
+                                                             PartitionKey key) override {
+        const Partition* partition = partitions_.find(key);
+        if (partition == nullptr) return changed_meanwhile(key);
+        return partition->open_survivors(
+            fiber, journal_ == nullptr ? nullptr : journal_->table().find(key));
+    }
     Result<MetadataSnapshot> metadata_snapshot(Fiber&) override { return metadata_.snapshot(); }
     Result<void> install_metadata_snapshot(Fiber& fiber, ByteSpan snapshot) override {
         return metadata_.install_snapshot(fiber, snapshot);

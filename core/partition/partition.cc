@@ -10,6 +10,7 @@
 #include "core/env/raise_alarm.h"
 #include "core/fiber/large_buffer.h"
 #include "core/log/journal.h"
+#include "core/log/surviving_records.h"
 #include "core/partition/committed_windows.h"
 #include "core/partition/window_file.h"
 #include "core/partition/window_schedule.h"
@@ -446,6 +447,15 @@ Result<std::vector<EpochRun>> Partition::runs_behind_damage(Fiber& fiber) {
 
 Result<void> Partition::repair(Fiber& fiber, Sequence through, const FetchRecords& fetch) {
     return parts_.replacer.repair(fiber, key_, through, fetch);
+}
+
+Result<std::shared_ptr<SurvivingRecords>> Partition::open_survivors(
+    Fiber& fiber, const JournalEntry* journaled) const {
+    LogFiles files{parts_.env.disk, partition_folder(key_), std::nullopt, log_->writes_blocks(),
+                   true};
+    if (journaled != nullptr) files.journaled = *journaled;
+    return std::make_shared<SurvivingRecords>(
+        MORTAR_TRY(SurvivingRecords::open(fiber, std::move(files))));
 }
 
 Result<Scrubbed> Partition::scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) {

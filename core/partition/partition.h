@@ -31,6 +31,7 @@ namespace mortar {
 
 class CommittedWindows;
 class Journal;
+struct JournalEntry;
 class WindowSchedule;
 
 struct OpenedLog {
@@ -187,6 +188,9 @@ class Partition final : public ReplicatedLog {
     std::optional<DamagedPart> damaged_part() const override { return log_->damaged_part(); }
     Result<std::vector<EpochRun>> runs_behind_damage(Fiber& fiber) override;
     Result<void> repair(Fiber& fiber, Sequence through, const FetchRecords& fetch) override;
+    // It reads the files and the journal, so it lacks the records that an open log has only in memory.
+    Result<std::shared_ptr<SurvivingRecords>> open_survivors(Fiber& fiber,
+                                                             const JournalEntry* journaled) const;
     Result<Scrubbed> scrub(Fiber& fiber, Sequence from, std::uint64_t max_bytes) override;
     void advance_commit(Sequence committed) override;
     LogEnd trimmed() const override { return log_->trimmed(); }

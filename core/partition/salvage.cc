@@ -6,8 +6,8 @@
 #include "core/log/checkpoint.h"
 #include "core/log/journal_replay.h"
 #include "core/log/log_directory.h"
-#include "core/log/segment_owner.h"
 #include "core/log/segment_rewrite.h"
+#include "core/log/surviving_segment.h"
 #include "core/log/whole_file.h"
 
 namespace mortar::salvage {
@@ -20,24 +20,6 @@ struct Run {
     LeaderEpoch first_epoch = {};
     LogEnd end = {};
 };
-
-// A search resumes only at the next batch, because a misdirected block may hold another log's records. But the block in which
-// the last valid record ends is this log's, and so is a record that begins there.
-Result<std::optional<RecordScan::Found>> step_over(Fiber& fiber, File& file, RecordScan& scan,
-                                                   Sequence corrupt) {
-    const std::uint64_t place = scan.place();
-    std::array<std::byte, RECORD_FIXED_BYTES + RECORD_SPAN_BYTES> head{};
-    MORTAR_TRY(file.read_at(fiber, place, head));
-    const std::uint64_t after =
-        place + RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
-    const Sequence next(corrupt.value + unverified_span(head));
-    if (next <= corrupt || after + RECORD_FIXED_BYTES > block_ceil(place))
-        return std::optional<RecordScan::Found>();
-    scan.set_place(after);
-    const std::optional<RecordScan::Found> found = MORTAR_TRY(scan.next(fiber, next));
-    if (!found) scan.set_place(place);
-    return found;
-}
 
 class Salvager {
   public:
@@ -140,7 +122,7 @@ class Salvager {
 
     Result<Run> last_run(Fiber& fiber, Sequence base, Sequence last) const {
         Run run{base};
-        const Result<void> read = read_segment(fiber, base, last, [&run](const auto& found) {
+        MORTAR_TRY(read_segment(fiber, base, last, [&run](const auto& found) {
             const Record& record = found.record;
             if (run.first == Sequence(0) || record.sequence != run.end.last.next()) {
                 run.first = record.sequence;
@@ -148,32 +130,17 @@ class Salvager {
             }
             run.end = {record.last(), record.leader_epoch};
             return Result<void>();
-        });
-        if (read.is(ErrorCode::NOT_FOUND) || read.is(ErrorCode::IO_ERROR)) return Run{base};
-        MORTAR_TRY(read);
+        }));
         return run;
     }
 
     // Skips corrupt records. Without its header, a segment's first record counts as lost, so that the rest gets a new file.
     Result<void> read_segment(Fiber& fiber, Sequence base, Sequence last,
                               const OnRecord& on_record) const {
-        const std::string path = join_path(directory_, segment_file_name(base));
-        const std::shared_ptr<File> file = MORTAR_TRY(disk_.open(fiber, path, OpenMode::READ));
-        ByteVector head(BLOCK_SEGMENT_HEAD_BYTES);
-        head.resize(MORTAR_TRY(file->read_at(fiber, 0, head)));
-        const std::optional<Layout> layout = MORTAR_TRY(decode_segment_head(head, path));
-        if (layout && belongs_to_another_log(*layout, directory_, base)) return {};
-        RecordScan scan(
-            file, SEGMENT_HEAD_BYTES, SCAN_BLOCK_BYTES_MAX,
-            layout.value_or(new_segment_layout(log_->writes_blocks(), directory_, base)));
-        for (Sequence next = base; next <= last;) {
-            auto found = MORTAR_TRY(scan.next(fiber, next));
-            if (!found && base < next && next < last)
-                found = MORTAR_TRY(step_over(fiber, *file, scan, next));
-            if (!found) found = MORTAR_TRY(scan.search(fiber, next, last, false, UINT64_MAX));
-            if (!found || found->record.last() > last) break;
-            next = found->record.last().next();
-            if (layout || found->record.sequence > base) MORTAR_TRY(on_record(*found));
+        SurvivingSegment segment = MORTAR_TRY(
+            SurvivingSegment::open(fiber, disk_, directory_, {base, last}, log_->writes_blocks()));
+        while (const auto found = MORTAR_TRY(segment.next(fiber))) {
+            if (segment.has_head() || found->record.sequence > base) MORTAR_TRY(on_record(*found));
             fiber.scheduler().yield_if_due(fiber);
         }
         return {};

@@ -8,8 +8,6 @@
 namespace mortar {
 namespace {
 
-constexpr std::string_view PLACEHOLDER_GROUP = "\xff lost record";
-
 ByteVector placeholder_value() {
     ByteVector value;
     ByteWriter writer(value);

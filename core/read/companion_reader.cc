@@ -90,7 +90,11 @@ Result<CompanionReader::Decoded> CompanionReader::load(Fiber& fiber, const PassP
         // Every other record may be a gap.
         if (batch.records.size() / 2 >= std::max(wanted.count_max, DECODED_AHEAD_COUNT)) break;
     }
-    if (batch.records.empty()) return missing_chunk(place);
+    if (batch.records.empty()) {
+        // The empty chunks that stand in for lost ones may divide their range differently.
+        std::erase_if(seen_, [&place](const auto& each) { return each.first.is_in(place); });
+        return missing_chunk(place);
+    }
     return Decoded{{place.log, place.pass, Sequence(next.value - 1)}, std::move(batch)};
 }
 

@@ -76,12 +76,16 @@ bool reaches_as_far(const ReplicaClaim& holder, const ReplicaClaim& other) {
     return holder.end.leader_epoch != other.end.leader_epoch && rank(holder) >= rank(other);
 }
 
-bool has_the_end(const ReplicaClaim& holder, std::span<const ReplicaClaim> claims) {
-    if (!holder.is_readable && holder.lost_through >= holder.end.last) return false;
+bool claims_the_end(const ReplicaClaim& holder, std::span<const ReplicaClaim> claims) {
     return covers_majority(holder, claims, claims.size()) ||
            std::ranges::all_of(claims, [&holder](const ReplicaClaim& other) {
                return reaches_as_far(holder, other);
            });
+}
+
+bool has_the_end(const ReplicaClaim& holder, std::span<const ReplicaClaim> claims) {
+    return (holder.is_readable || holder.lost_through < holder.end.last) &&
+           claims_the_end(holder, claims);
 }
 
 }  // namespace
@@ -142,7 +146,8 @@ void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
     choice.obstacles = std::move(left);
 }
 
-GiveUpPlan plan_give_up(std::span<const ReplicaClaim> claims, Sequence committed) {
+GiveUpPlan plan_give_up(std::span<const ReplicaClaim> claims, Sequence committed,
+                        bool may_fill_holes) {
     MORTAR_ASSERT(!claims.empty());
     const ReplicaClaim* best = nullptr;
     Sequence reach = committed;
@@ -152,11 +157,20 @@ GiveUpPlan plan_give_up(std::span<const ReplicaClaim> claims, Sequence committed
         if (best == nullptr || claim.lost_through < best->lost_through) best = &claim;
     }
     if (best != nullptr) return {best->node_id, best->lost_through, best->end.last};
-    // A log has no gaps, and a sequence must not be used twice, so all records go. The node with the most sets its files aside.
-    best = &*std::ranges::max_element(claims, {}, &ReplicaClaim::lost_from);
+    // A sequence must not be used twice, so all records go. The node with the most sets its files aside, unless another has taken
+    // over to fill its holes.
+    best = choose_keeper(claims);
+    if (best == nullptr || !may_fill_holes)
+        best = &*std::ranges::max_element(claims, {}, &ReplicaClaim::lost_from);
     // T4: a readable log takes only a start beyond its end.
     if (best->is_readable && best->end.last == reach) reach = reach.next();
     return {best->node_id, reach, reach};
+}
+
+const ReplicaClaim* choose_keeper(std::span<const ReplicaClaim> claims) {
+    const auto keeper = std::ranges::find_if(
+        claims, [claims](const ReplicaClaim& holder) { return claims_the_end(holder, claims); });
+    return keeper == claims.end() ? nullptr : &*keeper;
 }
 
 }  // namespace mortar

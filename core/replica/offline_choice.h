@@ -26,6 +26,7 @@ struct ReplicaClaim {
     // For plan_give_up only; see peer::OfflineReplica.
     Sequence lost_from = {};
     Sequence lost_through = {};
+    bool operator==(const ReplicaClaim&) const = default;
 };
 
 // A replica that provably holds every committed record; null if there is none. Of equal ones, the first.
@@ -38,6 +39,7 @@ void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
                        std::size_t node_count, bool may_go_offline,
                        const std::set<PartitionKey>& unusable = {});
 
+// For giving up by trimming the log.
 struct GiveUpPlan {
     NodeId node_id;    // whose replica stays
     Sequence through;  // the last record that goes; 0 if none does
@@ -45,6 +47,10 @@ struct GiveUpPlan {
     bool operator==(const GiveUpPlan&) const = default;
 };
 // claims: of all nodes; of equal ones the first stays. committed: the log is known to have reached this record.
-GiveUpPlan plan_give_up(std::span<const ReplicaClaim> claims, Sequence committed);
+GiveUpPlan plan_give_up(std::span<const ReplicaClaim> claims, Sequence committed,
+                        bool may_fill_holes = false);
+// The replica whose holes are filled, if the log is not trimmed: one that claims every committed record that any other does.
+// Null if there is none. Of equal ones, the first.
+const ReplicaClaim* choose_keeper(std::span<const ReplicaClaim> claims);
 
 }  // namespace mortar

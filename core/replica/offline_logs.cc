@@ -6,6 +6,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/replica/offline_mark.h"
+#include "core/replica/surviving_replicas.h"
 
 namespace mortar {
 namespace {
@@ -15,6 +16,8 @@ constexpr Duration OFFLINE_CHECK_INTERVAL = seconds(1);
 constexpr Duration UNREPAIRED_PATIENCE = seconds(5);
 // Each election interrupts the other partitions.
 constexpr Duration OFFLINE_ELECTION_SPACING = seconds(5);
+// Each attempt reads a segment on every node.
+constexpr Duration MERGE_PAUSE_MAX = seconds(30);
 
 auto survey_subject(const ReplicatedLog& log) {
     return std::tuple(log.trimmed(), log.end(), log.faulty_from());
@@ -27,13 +30,14 @@ Error retry_because(const std::string& reason) {
 }  // namespace
 
 OfflineLogs::OfflineLogs(Env& env, const ReplicaOptions& options, PromiseStore& store,
-                         ReplicatedLogs& logs, peer::PeerRoster* peers, Mutex& reconciling,
-                         std::function<LeaderRole*()> serving)
+                         ReplicatedLogs& logs, peer::PeerRoster* peers, PeerRequests* requests,
+                         Mutex& reconciling, std::function<LeaderRole*()> serving)
     : env_(env),
       options_(options),
       store_(store),
       logs_(logs),
       peers_(peers),
+      requests_(requests),
       reconciling_(reconciling),
       serving_(std::move(serving)),
       fibers_(env.scheduler) {}
@@ -46,6 +50,7 @@ void OfflineLogs::start() {
 void OfflineLogs::on_offline() {
     if (std::exchange(is_running_, true)) return;
     fibers_.spawn("replica.offline", [this](Fiber& fiber) { run(fiber); });
+    fibers_.spawn("replica.offline", [this](Fiber& fiber) { run_merges(fiber); });
 }
 
 void OfflineLogs::run(Fiber& fiber) {
@@ -70,6 +75,50 @@ void OfflineLogs::run(Fiber& fiber) {
                           "a log is to go offline, or an offline one is complete or deleted");
     } while (
         env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, OFFLINE_CHECK_INTERVAL)).ok());
+}
+
+void OfflineLogs::run_merges(Fiber& fiber) {
+    std::map<PartitionKey, Merge> merges;
+    while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, OFFLINE_CHECK_INTERVAL))
+               .ok()) {
+        std::map<PartitionKey, Merge> earlier = std::exchange(merges, {});
+        for (const PartitionKey key : marked_logs()) {
+            Merge& attempts = merges[key] = earlier[key];
+            if (merge(fiber, key, attempts).is(ErrorCode::CANCELLED)) return;
+        }
+    }
+}
+
+// Repairs one segment. The log is then read again, which finds the next corrupt one.
+Result<void> OfflineLogs::merge(Fiber& fiber, PartitionKey key, Merge& attempts) {
+    const ReplicatedLog* log = logs_.find(key);
+    if (log == nullptr || log->is_closed() || log->availability() != Availability::VERIFIED ||
+        !log->faulty_from() || reconciling_.is_locked() || env_.clock.now() < attempts.due)
+        return {};
+    SurvivorSources sources{logs_, requests_, store_.promised_epoch(), {}};
+    for (const NodeId node : options_.other_nodes())
+        sources.peers.push_back({node});
+    const Result<void> merged = mend_damaged_part(fiber, sources, key, nullptr);
+    if (merged.ok()) {
+        env_.log.info("replicas_merged", {{"log", log_name(key)}});
+        attempts = {};
+    } else {
+        attempts.pause = std::clamp(attempts.pause * 2, OFFLINE_CHECK_INTERVAL, MERGE_PAUSE_MAX);
+        attempts.due = env_.clock.now() + attempts.pause;
+    }
+    return merged;
+}
+
+SurvivorSources OfflineLogs::survivor_sources(PartitionKey key) const {
+    SurvivorSources sources{logs_, requests_, store_.promised_epoch(), {}, true};
+    const std::vector<ReplicaClaim> claims = claims_of(key);
+    const ReplicatedLog* log = logs_.find(key);
+    for (const NodeId node : options_.other_nodes()) {
+        const auto claim = std::ranges::find(claims, node, &ReplicaClaim::node_id);
+        sources.peers.push_back({node, log != nullptr && claim != claims.end() &&
+                                           claim->end.leader_epoch == log->end().leader_epoch});
+    }
+    return sources;
 }
 
 std::vector<PartitionKey> OfflineLogs::marked_logs() const {
@@ -120,8 +169,10 @@ void OfflineLogs::send_report(const std::vector<PartitionKey>& keys) const {
         channel->send_message(report);
 }
 
-std::vector<ReplicaClaim> OfflineLogs::claims_of(const LeaderRole& leader, PartitionKey key) const {
+std::vector<ReplicaClaim> OfflineLogs::claims_of(PartitionKey key) const {
     std::vector<ReplicaClaim> claims;
+    if (serving_() == nullptr) return claims;
+    const LeaderRole& leader = *serving_();
     const auto add = [&](NodeId node, const peer::OfflineReplica& replica) {
         ReplicaClaim& claim = claims.emplace_back(ReplicaClaim::of(
             node, leader.leader_epoch(),
@@ -148,8 +199,7 @@ bool OfflineLogs::needs_election(const LeaderRole& leader) const {
         for (const peer::OfflineReplica& replica : report.replicas) {
             const ReplicatedLog* log = logs_.find(replica.log);
             if (log != nullptr && !log->is_offline() &&
-                std::ranges::count(claims_of(leader, replica.log), false, &ReplicaClaim::is_open) >
-                    1)
+                std::ranges::count(claims_of(replica.log), false, &ReplicaClaim::is_open) > 1)
                 return true;
         }
     }
@@ -157,7 +207,7 @@ bool OfflineLogs::needs_election(const LeaderRole& leader) const {
     for (const PartitionKey key : leader.offline_logs()) {
         if (logs_.find(key) == nullptr) continue;
         are_all_deleted = false;
-        if (choose_complete(claims_of(leader, key), options_.nodes.size()) != nullptr) return true;
+        if (choose_complete(claims_of(key), options_.nodes.size()) != nullptr) return true;
     }
     // An older release can follow only in an epoch without offline logs.
     return are_all_deleted &&
@@ -197,11 +247,11 @@ void OfflineLogs::on_repair_ended(PartitionKey key, const Result<void>& result) 
     call_election(*leader, "no follower can repair a log of the leader");
 }
 
-Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence committed) {
+Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence committed,
+                                     bool may_fill_holes) {
     // Reading a large replica takes longer than a client waits, so its retry must find the result.
     if (options_.is_single() && !own_replica(key)) MORTAR_TRY(survey(fiber, key));
-    const LeaderRole* leader = serving_();
-    if (leader == nullptr) return retry_because("the leader is changing");
+    if (serving_() == nullptr) return retry_because("the leader is changing");
     for (const NodeId node : options_.other_nodes()) {
         if (knows_offline_logs(*peers_, node)) continue;
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
@@ -209,7 +259,7 @@ Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence co
                                       "older release: start or upgrade it first",
                                       node.value));
     }
-    const std::vector<ReplicaClaim> claims = claims_of(*leader, key);
+    const std::vector<ReplicaClaim> claims = claims_of(key);
     if (claims.size() < options_.nodes.size())
         return retry_because("not all nodes have opened and read their replicas yet");
     if (choose_complete(claims, claims.size()) != nullptr)
@@ -223,42 +273,52 @@ Result<GiveUpPlan> OfflineLogs::plan(Fiber& fiber, PartitionKey key, Sequence co
                     claim.node_id.value));
         }
         if (claim.is_readable || claim.lost_through > Sequence(0)) continue;
+        // Only bytes between its records may be corrupt. In a cluster, a merge repairs that.
+        if (options_.is_single() &&
+            mend_damaged_part(fiber, survivor_sources(key), key, nullptr).ok())
+            return retry_because("no record is lost, and the partition is being repaired");
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           fmt::format("the files on node {} are complete again: restart it",
                                       claim.node_id.value));
     }
-    return plan_give_up(claims, committed);
+    return plan_give_up(claims, committed, may_fill_holes);
 }
 
-Result<void> OfflineLogs::prepare(const GiveUpPlan& plan) {
-    if (plan.node_id == options_.self) return {};
-    if (LeaderRole* leader = serving_()) leader->request_hand_over(plan.node_id);
-    return retry_because(
-        fmt::format("node {} has the best replica, and takes over", plan.node_id.value));
+Result<void> OfflineLogs::prepare(NodeId keeper) {
+    if (keeper == options_.self) return {};
+    if (LeaderRole* leader = serving_()) leader->request_hand_over(keeper);
+    return retry_because(fmt::format("node {} has the best replica, and takes over", keeper.value));
 }
 
-Result<void> OfflineLogs::give_up(Fiber& fiber, PartitionKey key, const GiveUpPlan& plan,
-                                  LeaderEpoch leader_epoch) {
+Result<void> OfflineLogs::trim(Fiber& fiber, PartitionKey key, const GiveUpPlan& plan,
+                               LeaderEpoch leader_epoch) {
     MORTAR_ASSERT(plan.node_id == options_.self);
+    if (plan.through > Sequence(0))
+        MORTAR_TRY(logs_.discard_through(fiber, env_, key, {plan.through, leader_epoch}));
+    env_.log.warn("records_given_up",
+                  {{"log", log_name(key)}, {"through", std::to_string(plan.through.value)}});
+    return {};
+}
+
+Result<void> OfflineLogs::give_up(Fiber& fiber, PartitionKey key, Sequence last,
+                                  LeaderEpoch leader_epoch,
+                                  const std::function<Result<void>(Fiber&)>& make_whole) {
     // With it, this node stays installed in that epoch.
     const Mutex::Guard guard = MORTAR_TRY(reconciling_.lock(fiber));
     if (serving_() == nullptr || store_.installed_epoch() != leader_epoch)
         return retry_because("the leader is changing");
-    const Result<void> discarded =
-        plan.through > Sequence(0)
-            ? logs_.discard_through(fiber, env_, key, {plan.through, leader_epoch})
-            : Result<void>();
+    const Result<void> made = make_whole(fiber);
     // It fails if files have returned or gone since the survey.
     surveys_.erase(key);
-    MORTAR_TRY(discarded);
+    MORTAR_TRY(made);
     ReplicatedLog* log = logs_.find(key);
-    if (log == nullptr || log->faulty_from() || log->end().last != plan.last)
+    // A single node takes new records as soon as its log is intact.
+    if (log == nullptr || log->faulty_from() || log->end().last < last ||
+        (log->end().last > last && !options_.is_single()))
         return retry_because("the replica has changed");
     MORTAR_TRY(log->make_durable(fiber));
     // Without its mark it counts as installed in this epoch, and all other replicas are from earlier ones.
     MORTAR_TRY(store_.forget(fiber, key));
-    env_.log.warn("records_given_up",
-                  {{"log", log_name(key)}, {"through", std::to_string(plan.through.value)}});
     if (serving_() != nullptr && !options_.is_single()) serving_()->request_election();
     return {};
 }

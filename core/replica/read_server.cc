@@ -5,6 +5,7 @@
 
 #include "core/log/record.h"
 #include "core/replica/record_outline.h"
+#include "core/replica/surviving_replicas.h"
 
 namespace mortar {
 namespace {
@@ -76,6 +77,18 @@ Result<void> ReadServer::on_fetch(Fiber& fiber, peer::PeerChannel& channel,
     ReplicatedLog* log = logs_.find(request.log);
     if (log == nullptr) {
         respond(peer::FetchOutcome::NO_SUCH_LOG);
+        return {};
+    }
+    if ((request.through.value & FETCH_SURVIVORS) != 0) {
+        Result<RecordBytes> left = read_offline_records(fiber, logs_, request);
+        if (left.is(ErrorCode::CANCELLED)) return left.error();
+        if (channel.is_closed()) return {};
+        if (left.ok()) {
+            channel.send(peer::encode_fetched(request.request_id, std::move(left).value()));
+        } else {
+            respond(left.is(ErrorCode::NOT_FOUND) ? peer::FetchOutcome::NO_SUCH_LOG
+                                                  : peer::FetchOutcome::FAILED);
+        }
         return {};
     }
     const Sequence through = std::min(request.through, log->flushed());

@@ -30,6 +30,8 @@
 
 namespace mortar {
 
+class SurvivingRecords;
+
 // Topic ids of sources count from 1.
 inline constexpr PartitionKey METADATA_LOG{};
 
@@ -169,6 +171,10 @@ class ReplicatedLogs {
     // The newest metadata snapshot, encoded, and what it covers; and to go on from one of a peer.
     virtual Result<MetadataSnapshot> metadata_snapshot(Fiber& fiber) = 0;
     virtual Result<void> install_metadata_snapshot(Fiber& fiber, ByteSpan snapshot) = 0;
+    // For reading what the files of a corrupt partition still hold.
+    virtual Result<std::shared_ptr<SurvivingRecords>> open_survivors(Fiber&, PartitionKey) {
+        return make_error(ErrorCode::LOG_CLOSED);
+    }
 };
 
 // Else the node belongs to no cluster yet, whatever its state says.

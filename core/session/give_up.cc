@@ -17,6 +17,13 @@ wire::ManageResult loss_result(Sequence through, Sequence last) {
             .kept_count = sequence_distance(through, std::max(through, last))};
 }
 
+Result<void> check_confirmed(const wire::Manage& request, Sequence through, Sequence trimmed) {
+    if (through == std::max(request.lost_through, trimmed)) return {};
+    return make_error(ErrorCode::OUT_OF_RANGE,
+                      fmt::format("the loss now ends at sequence {}, not {}: assess it again",
+                                  through.value, request.lost_through.value));
+}
+
 }  // namespace
 
 Result<wire::ManageResult> GiveUpHandler::handle(Fiber& fiber, TopicId topic_id,
@@ -55,29 +62,63 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
     if (!partition->is_offline() && !replica_.is_single())
         return make_error(ErrorCode::QUORUM_LOST, "a peer may still repair the partition: retry");
 
-    OfflineLogs& offline = replica_.offline_logs();
     const Catalog& catalog = metadata_.catalog();
     const Sequence known_end =
         catalog.known_end(*catalog.find_topic(log.topic_id), log.partition.value);
-    const GiveUpPlan plan =
-        MORTAR_TRY(offline.plan(fiber, log, std::max(known_end, delivered_through(log))));
+    const Sequence committed = std::max(known_end, delivered_through(log));
+    const GiveUpPlan trimming = MORTAR_TRY(
+        replica_.offline_logs().plan(fiber, log, committed, catalog.features().stored_batches));
+    const std::optional<FillPlan> filling =
+        MORTAR_TRY(filler_.plan(fiber, log, trimming, committed, leader_epoch));
+    const wire::ManageResult loss =
+        MORTAR_TRY(filling ? fill_holes(fiber, key, *filling, request, leader_epoch)
+                           : trim(fiber, key, log, trimming, request, leader_epoch));
+    if (!is_confirmed || replica_.is_single()) return loss;
+    return make_error(ErrorCode::MUTATION_FENCED, "an election brings the partition back: retry");
+}
+
+Result<wire::ManageResult> GiveUpHandler::fill_holes(Fiber& fiber, PartitionKey key,
+                                                     const FillPlan& plan,
+                                                     const wire::Manage& request,
+                                                     LeaderEpoch leader_epoch) {
+    const Sequence trimmed = MORTAR_TRY(trimmed_through(key));
+    const Partition* partition = partitions_.find(key);
+    if (partition == nullptr) return changed_meanwhile(key);
+    wire::ManageResult loss =
+        loss_result(trimmed, plan.log == key ? plan.last : partition->end().last);
+    const PartitionCompaction& state =
+        metadata_.catalog().find_topic(key.topic_id)->compaction.of(key.partition.value);
+    loss.kept_count -= std::min(loss.kept_count, plan.lost_count(state, trimmed));
+    if (request.action != wire::ManageAction::GIVE_UP) return loss;
+    MORTAR_TRY(check_confirmed(request, trimmed, trimmed));
+    MORTAR_TRY(
+        replica_.offline_logs().give_up(fiber, plan.log, plan.last, leader_epoch,
+                                        [&](Fiber& own) { return filler_.fill(own, plan); }));
+    return loss;
+}
+
+Result<wire::ManageResult> GiveUpHandler::trim(Fiber& fiber, PartitionKey key, PartitionKey log,
+                                               const GiveUpPlan& plan, const wire::Manage& request,
+                                               LeaderEpoch leader_epoch) {
+    OfflineLogs& offline = replica_.offline_logs();
+    const Sequence trimmed = MORTAR_TRY(trimmed_through(key));
+    const Partition* partition = partitions_.find(key);
+    if (partition == nullptr) return changed_meanwhile(key);
+    const Sequence end = partition->end().last;
     const Sequence through = std::max(MORTAR_TRY(lost_through(key, log, plan)), trimmed);
     const wire::ManageResult loss = loss_result(through, log == key ? plan.last : end);
-    if (!is_confirmed) return loss;
-    if (through != std::max(request.lost_through, trimmed)) {
-        return make_error(ErrorCode::OUT_OF_RANGE,
-                          fmt::format("the loss now ends at sequence {}, not {}: assess it again",
-                                      through.value, request.lost_through.value));
-    }
-    MORTAR_TRY(offline.prepare(plan));
+    if (request.action != wire::ManageAction::GIVE_UP) return loss;
+    MORTAR_TRY(check_confirmed(request, through, trimmed));
+    MORTAR_TRY(offline.prepare(plan.node_id));
     MORTAR_TRY(drop(fiber, key, through));
     // All chunks go, so that no later step switches readers to what is left of a pass.
     if (log != key && plan.through > MORTAR_TRY(trimmed_through(log)))
         MORTAR_TRY(drop(fiber, log, plan.last));
     if (MORTAR_TRY(lost_through(key, log, plan)) > through) return changed_meanwhile(key);
-    MORTAR_TRY(offline.give_up(fiber, log, plan, leader_epoch));
-    if (replica_.is_single()) return loss;
-    return make_error(ErrorCode::MUTATION_FENCED, "an election brings the partition back: retry");
+    MORTAR_TRY(offline.give_up(fiber, log, plan.last, leader_epoch, [&](Fiber& own) {
+        return offline.trim(own, log, plan, leader_epoch);
+    }));
+    return loss;
 }
 
 // The partition's own log, unless only its companion is quarantined.

@@ -1,5 +1,6 @@
 // GiveUpHandler serves ASSESS_LOSS and GIVE_UP: an operator accepts that a partition's messages are lost, so that it serves again.
-// The groups and the catalog pass the lost messages first, and the log last, so an interrupted request can be repeated.
+// Gaps take their place (hole_filler.h). Where that is impossible, the partition is trimmed through the last one: the groups and
+// the catalog pass the lost messages first, and the log last, so an interrupted request can be repeated.
 // Errors:   UNKNOWN_TOPIC, UNKNOWN_PARTITION, UPGRADE_REQUIRED; QUORUM_LOST until the partition serves; OUT_OF_RANGE if it is not
 //           damaged, or has lost more than was confirmed; DIVERGENT_COMMITTED if the operator must act first.
 // Suspends: handle.
@@ -11,25 +12,33 @@
 #include "core/replica/node.h"
 #include "core/replica/offline_choice.h"
 #include "core/retention/retention_service.h"
+#include "core/session/hole_filler.h"
 #include "core/wire/messages.h"
 
 namespace mortar {
 
 class GiveUpHandler {
   public:
-    GiveUpHandler(const Clock& clock, MetadataLog& metadata, PartitionTable& partitions,
-                  GroupStore& groups, RetentionService& retention, ReplicaNode& replica)
-        : clock_(clock),
+    GiveUpHandler(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& groups,
+                  RetentionService& retention, ReplicaNode& replica)
+        : clock_(env.clock),
           metadata_(metadata),
           partitions_(partitions),
           groups_(groups),
           retention_(retention),
-          replica_(replica) {}
+          replica_(replica),
+          filler_(env.log, metadata, partitions, replica.offline_logs()) {}
 
     Result<wire::ManageResult> handle(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
 
   private:
     Result<wire::ManageResult> execute(Fiber& fiber, PartitionKey key, const wire::Manage& request);
+    // These two return what is left of the partition, and change it only for GIVE_UP.
+    Result<wire::ManageResult> fill_holes(Fiber& fiber, PartitionKey key, const FillPlan& plan,
+                                          const wire::Manage& request, LeaderEpoch leader_epoch);
+    Result<wire::ManageResult> trim(Fiber& fiber, PartitionKey key, PartitionKey log,
+                                    const GiveUpPlan& plan, const wire::Manage& request,
+                                    LeaderEpoch leader_epoch);
     PartitionKey damaged_log(PartitionKey key) const;
     // The last message of the partition that goes with this plan for one of its two logs.
     Result<Sequence> lost_through(PartitionKey key, PartitionKey log, const GiveUpPlan& plan) const;
@@ -43,6 +52,7 @@ class GiveUpHandler {
     GroupStore& groups_;
     RetentionService& retention_;
     ReplicaNode& replica_;
+    HoleFiller filler_;
     Mutex executing_;
 };
 

@@ -130,8 +130,8 @@ void LeaderOffice::build_handlers() {
                                            options_.partition_default_count);
     declare_ = std::make_unique<DeclareHandler>(metadata_, *topics_);
     if (options_.convert_directory) {
-        give_up_ = std::make_unique<GiveUpHandler>(env_.clock, metadata_, partitions_,
-                                                   delivery_->store(), *retention_, *replica_);
+        give_up_ = std::make_unique<GiveUpHandler>(env_, metadata_, partitions_, delivery_->store(),
+                                                   *retention_, *replica_);
         manage_ = std::make_unique<ManageHandler>(
             metadata_, *topics_, *retention_, *give_up_, *replica_, options_.format_max,
             std::bind_front(&LeaderOffice::prepare_format, this));

@@ -143,8 +143,9 @@ class StoredBatchesTest {
             .topic_id = log_.topic_id, .positions = {{log_.partition, Sequence(from)}}})));
         std::map<std::uint64_t, std::string> expected;
         std::map<std::uint64_t, std::string> seen;
-        for (std::uint64_t sequence = from; sequence <= LAST; ++sequence)
-            expected[sequence] = value_at(sequence);
+        for (std::uint64_t sequence = from; sequence <= LAST; ++sequence) {
+            if ((sequence - 1) / BATCH_SIZE != lost_batch_) expected[sequence] = value_at(sequence);
+        }
         for (const wire::StoredMessage& message : MORTAR_TRY(wire::decode_read_result(result)))
             seen[message.sequence.value] = as_string_view(message.value);
         MORTAR_TRY(cluster_.expect(seen == expected, "a READ returns all from its position on"));
@@ -194,7 +195,6 @@ class StoredBatchesTest {
         return cluster_.expect(!are_all_intact(), "a batch is corrupted");
     }
 
-    // Corruption also hides the later records of the same write.
     Result<void> corrupt_different_batches() {
         MORTAR_TRY(corrupt({rng_.below(2), 2, NATIVE_COUNT + rng_.below(4)}));
         MORTAR_TRY(cluster_.await("replicas with different corrupt batches repair each other",
@@ -213,15 +213,19 @@ class StoredBatchesTest {
             const auto named = cluster_.leader()->broker()->node_status().quarantined_partitions;
             return !named.empty() && named.front().is_offline;
         }));
-        const std::uint64_t through =
-            MORTAR_TRY(client_.manage(TOPIC, {wire::ManageAction::ASSESS_LOSS})).removed_count;
-        MORTAR_TRY(
-            cluster_.expect(through > batch * BATCH_SIZE && through % BATCH_SIZE == 0,
-                            fmt::format("whole batches are lost, and not {} messages", through)));
+        const wire::ManageResult loss =
+            MORTAR_TRY(client_.manage(TOPIC, {wire::ManageAction::ASSESS_LOSS}));
+        // Without its first batch, the partition simply starts later.
+        const std::uint64_t through = loss.removed_count;
+        MORTAR_TRY(cluster_.expect(
+            through == (batch == 0 ? BATCH_SIZE : 0) && loss.kept_count == LAST - BATCH_SIZE,
+            fmt::format("only batch {} is lost, but {} messages after {} are kept", batch,
+                        loss.kept_count, through)));
         MORTAR_TRY(client_.manage(
             TOPIC, {.action = wire::ManageAction::GIVE_UP, .lost_through = Sequence(through)}));
         MORTAR_TRY(cluster_.await_healthy());
-        MORTAR_TRY(expect_start(through + 1));
+        lost_batch_ = batch;
+        MORTAR_TRY(through > 0 ? expect_start(through + 1) : expect_messages(1));
         const Sequence next = MORTAR_TRY(client_.publish(log_));
         return cluster_.expect(next == Sequence(LAST + 1), "no sequence is used twice");
     }
@@ -246,6 +250,7 @@ class StoredBatchesTest {
     TestClient client_;
     KafkaGroupClient kafka_;
     PartitionKey log_;
+    std::optional<std::uint64_t> lost_batch_;
 };
 
 }  // namespace

@@ -72,6 +72,7 @@ class LostPartitionTest {
     }
 
     Result<void> lose() {
+        last_ = values_.rbegin()->first;
         cluster_.tell(
             fmt::format("every node loses: {}", LOSS_NAMES.at(static_cast<std::size_t>(loss_))));
         for (const auto& broker : cluster_.brokers()) {
@@ -88,20 +89,24 @@ class LostPartitionTest {
     }
 
     void choose_file(BrokerNode& broker) {
-        const Sequence last = values_.rbegin()->first;
         const Sequence victim = loss_ == Loss::OLDEST ? Sequence(1)
                                 : loss_ == Loss::MIDDLE || loss_ == Loss::BIT
                                     ? Sequence(MIDDLE_SEQUENCE)
-                                    : last;
+                                    : last_;
         std::string chosen = partition_folder(log_);
-        Sequence lost = last;
+        Sequence lost = last_;
+        Sequence first_lost(1);
         for (const std::string& path : log_files(broker.node().disk(), chosen, ".seg")) {
             const Sequence base = *parse_log_file_name(path.substr(path.rfind('/') + 1), ".seg");
-            if (base <= victim && loss_ != Loss::DIRECTORY) chosen = path;
+            if (base <= victim && loss_ != Loss::DIRECTORY) {
+                chosen = path;
+                first_lost = base;
+            }
             if (base > victim) lost = std::min(lost, Sequence(base.value - 1));
         }
         paths_.push_back(chosen);
         lost_at_most_ = std::max(lost_at_most_, lost);
+        first_lost_ = std::min(first_lost_, first_lost);
     }
 
     // The node is down.
@@ -189,10 +194,14 @@ class LostPartitionTest {
     Result<void> give_up() {
         const wire::ManageResult loss = MORTAR_TRY(assess());
         const Sequence through(loss.removed_count);
+        // Only gaps can keep the messages before the lost ones.
+        if (!Features(loss.format).stored_batches) first_lost_ = Sequence(1);
+        const bool is_trimmed = through > Sequence(0);
         MORTAR_TRY(cluster_.expect(
-            through <= lost_at_most_ && through.value + loss.kept_count == values_.size(),
-            fmt::format("all after {} is kept, and not {} messages after {}", lost_at_most_.value,
-                        loss.kept_count, through.value)));
+            through <= lost_at_most_ && (!is_trimmed || first_lost_ == Sequence(1)) &&
+                (!is_trimmed || through.value + loss.kept_count == values_.size()),
+            fmt::format("all outside {} to {} is kept, and not {} messages after {}",
+                        first_lost_.value, lost_at_most_.value, loss.kept_count, through.value)));
         wire::Manage request{.action = wire::ManageAction::GIVE_UP,
                              .lost_through = Sequence(through.value - 1)};
         MORTAR_TRY(cluster_.expect(client_.manage(TOPIC, request).is(ErrorCode::OUT_OF_RANGE),
@@ -201,9 +210,16 @@ class LostPartitionTest {
         const bool is_interrupted = rng_.one_in(2);
         if (is_interrupted) MORTAR_TRY(interrupt(request));
         MORTAR_TRY(client_.manage(TOPIC, request));
-        values_.erase(values_.begin(), values_.upper_bound(through));
-        given_up_ = through;
-        return {};
+        MORTAR_TRY(cluster_.await_healthy());
+        const Values left = MORTAR_TRY(read(log_));
+        std::erase_if(values_, [&](const auto& each) {
+            const bool may_be_lost = each.first >= first_lost_ && each.first <= lost_at_most_;
+            return each.first <= through || (may_be_lost && !left.contains(each.first));
+        });
+        return cluster_.expect(
+            values_.size() == loss.kept_count,
+            fmt::format("the {} messages that were promised are kept, and not {}", loss.kept_count,
+                        values_.size()));
     }
 
     // The leader loses power somewhere in the request.
@@ -222,14 +238,14 @@ class LostPartitionTest {
         MORTAR_TRY(cluster_.await_healthy());
         MORTAR_TRY(expect_values("exactly the remaining messages are served"));
         const Sequence next = MORTAR_TRY(TestClient(cluster_).publish(log_));
-        MORTAR_TRY(cluster_.expect(next == given_up_.plus(values_.size() + 1),
-                                   "no sequence is used twice"));
+        MORTAR_TRY(cluster_.expect(next == last_.next(), "no sequence is used twice"));
         values_ = MORTAR_TRY(read(log_));
         MORTAR_TRY(site_.fail_over());
         MORTAR_TRY(expect_values("another node serves the same messages"));
-        return client_.consume(
-            TOPIC, "workers",
-            std::string(next.value - std::max(given_up_.value, SETTLED_COUNT), 'a'));
+        const auto unsettled_count =
+            std::distance(values_.upper_bound(Sequence(SETTLED_COUNT)), values_.end());
+        return client_.consume(TOPIC, "workers",
+                               std::string(static_cast<std::size_t>(unsettled_count), 'a'));
     }
 
     Result<void> expect_values(const std::string& what) {
@@ -264,8 +280,10 @@ class LostPartitionTest {
     PartitionKey log_;
     Values values_;                   // what the partition must serve
     std::vector<std::string> paths_;  // by broker
+    Sequence last_;                   // before the loss
+    // Every node still has the messages outside this range.
+    Sequence first_lost_{UINT64_MAX};
     Sequence lost_at_most_;
-    Sequence given_up_;
 };
 
 }  // namespace

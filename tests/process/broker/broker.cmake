@@ -122,7 +122,7 @@ if(NOT MORTAR_ASAN)
   endforeach()
   set_tests_properties(process.second_faults_FullJournal process.second_faults_LostFiles PROPERTIES LABELS full)
   if(NOT MORTAR_ASAN)
-    foreach(suite Cluster SingleNode Unopenable)
+    foreach(suite Cluster SingleNode Unopenable WithoutGaps)
       add_test(NAME process.lost_partition_${suite} COMMAND ${OWN_NETWORK}
         python3 -B ${PROCESS_DIR}/broker/lost_partition_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
       set_tests_properties(process.lost_partition_${suite} PROPERTIES TIMEOUT 600)

@@ -60,15 +60,19 @@ def kafka_fetch_error(node):
 
 
 class LossTest(unittest.TestCase):
-    node_count = 3
+    node_count, options = 3, ()
 
     def setUp(self):
         root = Path(self.enterContext(tempfile.TemporaryDirectory())) / "cluster"
-        self.cluster = self.enterContext(SlowCluster(sys.argv[1], root, self.node_count, segment_max_bytes=1 << 20)).start()
+        self.cluster = self.enterContext(SlowCluster(sys.argv[1], root, self.node_count, segment_max_bytes=1 << 20))
+        for node in self.cluster.nodes:
+            node.options = self.options
+        self.cluster.start()
         self.cli, self.nodes, self.others = self.cluster.cli, self.cluster.nodes, ""
         for topic in ("lost", "other"):
             self.cli("topics", "create", topic, "--partitions", 1)
-        self.cli("produce", "lost", given="".join(LINES))
+        # Messages that are sent together may share a record, and so a checksum.
+        self.cli("produce", "lost", "--outstanding", 1, given="".join(LINES))
         self.cli("consume", "lost", "--group", "workers", "--count", 2)
         wait_until(lambda: all(each["lag_records"] == 0 for each in self.cluster.leader().status()["followers"]), "level nodes")
         self.stop(*self.nodes)
@@ -91,11 +95,36 @@ class LossTest(unittest.TestCase):
         for node in self.nodes:
             node.start()
 
+    def corrupt(self, node, *numbers):
+        for path in self.segments(node):
+            content = path.read_bytes()
+            for number in numbers:
+                content = content.replace(b"message %d " % number, b"massage %d " % number)
+            path.write_bytes(content)
+
     def start_with_a_corrupt_message(self):
         for node in self.nodes:
-            for path in self.segments(node):
-                path.write_bytes(path.read_bytes().replace(b"message 60 ", b"message 6o "))
+            self.corrupt(node, 60)
             node.start()
+
+    def start_with_corruption_that_recovery_finds(self, *numbers_by_node):
+        """Without its windows, a node reads the whole log when it starts."""
+        for node, numbers in zip(self.nodes, numbers_by_node, strict=True):
+            self.corrupt(node, *numbers)
+            for name in "producers.mqp", "checkpoint.mqc":
+                (node.data / "topics/1/0" / name).unlink(missing_ok=True)
+        for node in self.nodes:
+            node.start()
+
+    def expect_equal_replicas(self, lost=()):
+        wait_until(lambda: all(each["lag_records"] == 0 for each in self.cluster.leader().status()["followers"]), "level nodes")
+        wait_until(lambda: not any(b"massage" in path.read_bytes() for node in self.nodes for path in self.segments(node)), "all repairs")
+        self.stop(*self.nodes)
+        for node in self.nodes:
+            export = subprocess.check_output([self.cluster.programs / "mortarmq-dump", "--export", "lost", node.data], text=True,
+                                             stderr=subprocess.DEVNULL)
+            self.assertEqual([json.loads(line)["sequence"] for line in export.splitlines()],
+                             [number for number in range(1, len(LINES) + 2) if number not in lost])
 
     def expect_warning(self, consumer):
         with consumer:
@@ -129,24 +158,26 @@ class LossTest(unittest.TestCase):
     def wait_until_healthy(self):
         wait_until(lambda: all(node.status().get("status") == "healthy" for node in self.nodes), "healthy nodes")
 
-    def expect_service_from(self, first):
+    def expect_service_from(self, first, lost=()):
+        numbers = [number for number in range(first, len(LINES) + 1) if number not in lost]
         self.wait_until_healthy()
         self.cli("produce", "lost", given="new\n")
         self.cluster.kill()
         self.cluster.start()
-        self.assertTrue(self.cli("consume", "lost", "--from", "earliest") == "".join(LINES[first - 1:]) + "new\n")
+        self.assertTrue(self.cli("consume", "lost", "--from", "earliest") == "".join(LINES[number - 1] for number in numbers) + "new\n")
         self.assertEqual(self.cli("consume", "lost", "--partition", 0, "--from", len(LINES) + 1), "new\n")
-        rest = [*LINES[max(first - 1, 2):], "new\n"]
+        rest = [*(LINES[number - 1] for number in numbers if number > 2), "new\n"]
         self.assertTrue(self.cli("consume", "lost", "--group", "workers", "--count", len(rest)) == "".join(rest))
         self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says="nothing to give up")
 
-    def give_up(self, first_at_most):
+    def give_up(self, lost):
         command = ("topics", "give-up", "lost", "--partition", 0)
         self.cli(*command, code=2, says="give --yes")
         _, first, kept = self.cli(*command, "--dry-run").split()
-        self.assertLessEqual(int(first), first_at_most)
+        self.assertLessEqual(set(range(1, int(first))), set(lost))
+        self.assertEqual(int(kept), len(LINES) - len(lost))
         self.assertEqual(self.cli(*command, "--yes").split(), ["given_up", first, kept])
-        self.expect_service_from(int(first))
+        self.expect_service_from(int(first), lost)
 
     def return_files(self):
         for node, path in self.paths.items():
@@ -199,7 +230,7 @@ class Cluster(LossTest):
         for path in self.cluster.root.glob("away*"):
             path.write_bytes(b"")
         self.expect_local_over_a_failover()
-        self.give_up(min(int(self.segments(node)[0].stem) for node in self.nodes))
+        self.give_up(range(1, min(int(self.segments(node)[0].stem) for node in self.nodes)))
 
     def test_the_only_intact_replica_is_on_a_node_that_is_down(self):
         damaged, intact, behind = self.cluster.start().nodes
@@ -233,10 +264,31 @@ class Cluster(LossTest):
         self.return_files()
 
     def test_the_newest_segment_is_given_up(self):
+        first_lost = max(int(self.segments(node)[-1].stem) for node in self.nodes)
         self.start_without(lambda node: self.segments(node)[-1])
         self.expect_local_over_a_failover()
-        self.give_up(len(LINES) + 1)
-        self.expect_set_aside()
+        self.give_up(range(first_lost, len(LINES) + 1))
+
+    def test_only_a_message_that_is_corrupt_everywhere_is_given_up(self):
+        self.start_with_corruption_that_recovery_finds((20, 60, 70, 180), (21, 60, 65, 150), (20, 21, 60, 65, 70))
+        self.expect_only_it_stops()
+        self.give_up([60])
+        self.expect_equal_replicas([60])
+
+    def test_different_holes_in_one_write_are_merged(self):
+        self.start_with_corruption_that_recovery_finds((10, 11, 120), (11, 12, 180), (10, 12, 120))
+        wait_until(lambda: "replicas_merged" in self.cluster.logs(), "the merge")
+        self.expect_service_from(1)
+        self.expect_equal_replicas()
+
+    def test_different_missing_segments_are_merged(self):
+        for node, kept in zip(self.nodes, ((0, 3), (1, 3), (2, 3)), strict=True):
+            segments = self.segments(node)
+            for index in {0, 1, 2} - set(kept):
+                segments[index].unlink()
+            node.start()
+        wait_until(lambda: "replicas_merged" in self.cluster.logs(), "the merge")
+        self.expect_service_from(1)
 
     def test_the_topic_of_a_corrupt_message_is_deleted(self):
         self.start_with_a_corrupt_message()
@@ -314,11 +366,25 @@ class SingleNode(LossTest):
         self.give_up_the_ledger()
 
     def test_a_corrupt_message_is_given_up(self):
-        next_segment = int(self.segments(self.nodes[0])[2].stem)
         self.start_with_a_corrupt_message()
         self.expect_only_it_stops()
-        self.give_up(next_segment)
-        self.expect_set_aside()
+        self.give_up([60])
+
+    def test_several_holes_are_given_up_at_once(self):
+        _, second, third, *_ = self.segments(self.nodes[0])
+        second.unlink()
+        self.start_with_corruption_that_recovery_finds((1, 7, 8, 150, 180))
+        self.expect_only_it_stops()
+        self.give_up([1, 7, 8, *range(int(second.stem), int(third.stem)), 150, 180])
+
+    def test_a_corrupt_mark_costs_no_message(self):
+        with self.segments(self.nodes[0])[1].open("r+b") as segment:
+            segment.seek(4096)
+            segment.write(bytes(16))
+        self.nodes[0].start()
+        self.expect_only_it_stops()
+        self.cli("topics", "give-up", "lost", "--partition", 0, "--yes", code=4, says="nothing to give up")
+        self.expect_service_from(1)
 
     def test_the_messages_next_to_a_small_corrupt_one_stay(self):
         node, = self.cluster.start().nodes
@@ -331,7 +397,7 @@ class SingleNode(LossTest):
         node.start()
         self.cli("consume", "other", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
         self.cli("topics", "give-up", "other", "--partition", 0, "--yes")
-        self.assertEqual(self.cli("consume", "other", "--from", "earliest"), "third\nfourth\n")
+        self.assertIn(self.cli("consume", "other", "--from", "earliest"), ("first\nthird\nfourth\n", "first\nwith\nthird\nfourth\n"))
 
     def test_python_and_javascript_consumers_are_warned(self):
         self.start_without(lambda node: node.data / "topics/1/0")
@@ -348,7 +414,17 @@ class SingleNode(LossTest):
     def test_the_directory_is_given_up(self):
         self.start_without(lambda node: node.data / "topics/1/0")
         self.expect_only_it_stops()
-        self.give_up(len(LINES) + 1)
+        self.give_up(range(1, len(LINES) + 1))
+
+
+class WithoutGaps(LossTest):
+    node_count, options = 1, ("--initial-format", "3")
+
+    def test_the_partition_begins_after_a_corrupt_message(self):
+        self.start_with_a_corrupt_message()
+        self.expect_only_it_stops()
+        self.give_up(range(1, 61))
+        self.expect_set_aside()
 
 
 if __name__ == "__main__":

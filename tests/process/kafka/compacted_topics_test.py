@@ -186,17 +186,23 @@ class Losses(Case):
         self.assertEqual(self.rows(), [*rows[1:], "202 k0 1", "203 end 0"])
 
     def check_lost_chunk(self, node_count):
-        self.start_with_table(node_count)
+        self.start_with_table(node_count, key_count=600)
+        rows = self.rows()
         self.cluster.create_topic("other")
         self.cli("produce", "other", given="kept\n")
-        self.corrupt(COMPANION, b"value-150-")
+        self.corrupt(COMPANION, b"value-900-")
         self.cli("consume", "t", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
         self.cli("backup", self.root / "archive", code=4)
         self.assertEqual(json.loads(self.cli("backup", self.root / "archive", "--skip-offline", "--json"))["messages"], 1)
-        self.assertEqual(self.cli("topics", "give-up", "t", "--partition", 0, "--yes"), "given_up\t201\t1\n")
+        self.assertEqual(self.cli("topics", "give-up", "t", "--partition", 0, "--yes").split()[:2], ["given_up", "1"])
+        kept = self.rows()
+        lost = [row for row in rows if row not in kept]
+        first = rows.index(lost[0])
+        self.assertTrue("901 k300 0" in lost and first > 0 and len(kept) > 300)
+        self.assertEqual(kept, rows[:first] + rows[first + len(lost):])
         self.write(["a:1", "a:2"])
         self.compact()
-        self.assertEqual(self.rows(), ["201 end 0", "203 a 0", "204 end 0"])
+        self.assertEqual(self.rows(), [*kept[:-1], "1201 end 0", "1203 a 0", "1204 end 0"])
         self.restore()
         self.assertEqual((self.cli("topics", "list").split()[0], self.cli("consume", "other", "--from", "earliest")), ("other", "kept\n"))
 

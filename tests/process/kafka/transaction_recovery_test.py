@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Aborted and open transactions stay hidden however a node recovers its log. usage: transaction_recovery_test.py BIN [TEST...]"""
 
+import json
 import shutil
 
 from confluent_case import ConfluentCase, kafka
-from kafka_case import PATIENCE_S, main
+from kafka_case import BIN, PATIENCE_S, main
 
 SEGMENT_BYTES = 1 << 20
 ROUND_COUNT = 12
@@ -37,15 +38,15 @@ class Recovery(ConfluentCase):
         self.send(committing, "open")
         return committing
 
-    def expect(self, first_round, *later):
-        keys = [*(f"committed-{number}" for number in range(first_round, ROUND_COUNT)), *later]
+    def expect(self, first_round, *later, lost=()):
+        keys = [*(f"committed-{number}" for number in range(first_round, ROUND_COUNT) if number not in lost), *later]
         self.assertEqual(self.cluster.cli("consume", "t", "--from", "earliest", "--format", "%k\\n").split(), keys)
         self.assertEqual(self.read_topic("t", "-f", "%k\n").split(), keys)
 
-    def expect_until_commit(self, producer, first_round):
-        self.expect(first_round)
+    def expect_until_commit(self, producer, first_round, lost=()):
+        self.expect(first_round, lost=lost)
         producer.commit_transaction(PATIENCE_S)
-        self.expect(first_round, "open")
+        self.expect(first_round, "open", lost=lost)
 
     def delete_before(self, first_round):
         for deleted in self.admin().delete_records([kafka.TopicPartition("t", 0, 2 * first_round)]).values():
@@ -117,7 +118,44 @@ class Recovery(ConfluentCase):
         self.corrupt(node, b"committed-4")
         node.start()
         self.cluster.cli("topics", "give-up", "t", "--partition", 0, "--yes")
-        self.expect_until_commit(producer, 5)
+        self.expect_until_commit(producer, 0, lost=[4])
+
+    def check_lost_marker(self, node_count, is_commit, keeps_windows, expected):
+        """One producer ends a transaction, and then ends another one the other way. The first marker is corrupt on every node."""
+        self.prepare_topic(node_count)
+        producer = self.begin("only")
+        for key, commits in ("first", is_commit), ("second", not is_commit):
+            self.send(producer, key)
+            (producer.commit_transaction if commits else producer.abort_transaction)(PATIENCE_S)
+            producer.begin_transaction()
+        self.cluster.cli("produce", "t", "--key", "last", given="value\n")
+        self.wait_until(lambda: all(each["lag_records"] == 0 for each in self.cluster.leader().status()["followers"]), "level nodes")
+        for node in self.cluster.nodes:
+            self.stop(node)
+            [segment] = node.data.glob("topics/1/0/*.seg")
+            content = bytearray(segment.read_bytes())
+            # The key of a control record: its length, its version and its type.
+            content[content.index(bytes([8, 0, 0, 0, is_commit, 12])) + 6] ^= 1
+            segment.write_bytes(content)
+            if not keeps_windows:
+                (node.data / "topics/1/0/producers.mqp").unlink()
+        self.assertEqual([json.loads(line)["key"] for line in self.run_program(
+            BIN / "mortarmq-dump", "--export", "t", node.data, code=1, says="sequence 2 cannot be read").splitlines()], expected)
+        for node in self.cluster.nodes:
+            node.start()
+        self.cluster.cli("consume", "t", "--from", "earliest", code=4, says="DIVERGENT_COMMITTED")
+        self.cluster.cli("topics", "give-up", "t", "--partition", 0, "--yes")
+        self.expect(ROUND_COUNT, *expected)
+        if node_count > 1:
+            self.wait_until(lambda: all(each.status().get("status") == "healthy" for each in self.cluster.nodes), "healthy nodes")
+            self.cluster.leader().kill()
+            self.expect(ROUND_COUNT, *expected)
+
+    def test_a_lost_abort_marker_exposes_nothing(self):
+        self.check_lost_marker(1, is_commit=False, keeps_windows=False, expected=["second", "last"])
+
+    def test_a_lost_commit_marker_is_restored_from_the_saved_index(self):
+        self.check_lost_marker(3, is_commit=True, keeps_windows=True, expected=["first", "last"])
 
     def test_a_restore(self):
         self.prepare_topic(1)

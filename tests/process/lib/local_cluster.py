@@ -36,11 +36,11 @@ class Node:
         self.programs, self.number = programs, number
         self.config, self.log, self.data = root / f"{number}.json", root / f"{number}.log", root / f"data{number}"
         self.client, self.peer, self.admin = (f"127.0.0.1:{port}" for port in free_ports(3))
-        self.process, self.environment = None, {}
+        self.process, self.environment, self.options = None, {}, ()
 
     def start(self):
         with self.log.open("a") as log:
-            self.process = subprocess.Popen([self.programs / "mortarmqd", "--config", self.config], stdout=log, stderr=log,
+            self.process = subprocess.Popen([self.programs / "mortarmqd", "--config", self.config, *self.options], stdout=log, stderr=log,
                                             env=os.environ | self.environment)
 
     def kill(self):

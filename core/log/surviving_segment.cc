@@ -25,6 +25,11 @@ bool looks_like_mark(ByteSpan bytes) {
     return kind == MarkKind::BATCH || kind == MarkKind::INNER;
 }
 
+// Where its checksum ends. Only its length precedes that, and may be the same in another log.
+std::uint64_t checksum_block(const RecordScan::Found& found) {
+    return block_floor(found.file_offset + RECORD_LEN_FIELD_BYTES + sizeof(std::uint32_t) - 1);
+}
+
 template <class T>
 bool is_lost_file(const Result<T>& result) {
     return result.is(ErrorCode::NOT_FOUND) || result.is(ErrorCode::IO_ERROR);
@@ -131,10 +136,15 @@ SurvivingSegment::MaybeFound SurvivingSegment::step_over(Fiber& fiber) {
         run = MORTAR_TRY(run_at(fiber, at, sequence));
     }
     // The block in which the last intact record ends is this log's, and so is one with a valid mark.
-    const bool is_proven = run->first.file_offset != at || block_floor(at) == own_block;
-    const bool is_confirmed = (run->crosses_block || run->reaches_mark) &&
-                              run->first.record.timestamp_unix_ms >= previous_unix_ms_;
-    return is_proven || is_confirmed ? continue_at(fiber, *run) : none;
+    if (run->first.file_offset != at || block_floor(at) == own_block)
+        return continue_at(fiber, run->first);
+    // A log with records of the same sizes has the same sequences at the same places, so a block alone confirms nothing.
+    if (!run->tied) return none;
+    const Record& first = run->tied->record;
+    const bool has_same_producer = corrupt_head_ && corrupt_head_->producer_id == first.producer_id;
+    const bool is_confirmed =
+        (run->reaches_mark || has_same_producer) && first.timestamp_unix_ms >= previous_unix_ms_;
+    return is_confirmed ? continue_at(fiber, *run->tied) : none;
 }
 
 // Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
@@ -164,15 +174,16 @@ SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
         const bool is_foreign =
             at % BLOCK_BYTES == MARK_BYTES &&
             looks_like_mark(MORTAR_TRY(read_bytes(fiber, at - MARK_BYTES, MARK_BYTES)));
-        if (run->reaches_mark && (run->crosses_block || at < proven_end) && !is_foreign &&
-            run->first.record.sequence >= next_)
-            return continue_at(fiber, *run);
+        if (run->reaches_mark && !is_foreign && run->first.record.sequence >= next_) {
+            if (at < proven_end) return continue_at(fiber, run->first);
+            if (run->tied) return continue_at(fiber, *run->tied);
+        }
         at = run->end_offset;
     }
     return std::optional<RecordScan::Found>();
 }
 
-// Only the numbers of its first record stay valid.
+// Only the numbers of its records stay valid.
 Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fiber,
                                                                       std::uint64_t file_offset,
                                                                       Sequence sequence) {
@@ -180,9 +191,13 @@ Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fib
     std::optional<RecordScan::Found> found = MORTAR_TRY(scan.next(fiber, sequence));
     if (!found) return std::optional<Run>();
     Run run{*found};
+    RecordScan::Found in_block = *found;
     while (found && !run.reaches_mark) {
         run.end_offset = found->end_offset;
-        run.crosses_block = run.crosses_block || block_ceil(found->file_offset) < run.end_offset;
+        if (!run.tied) {
+            if (checksum_block(*found) != checksum_block(in_block)) in_block = *found;
+            if (checksum_block(*found) + BLOCK_BYTES < run.end_offset) run.tied = in_block;
+        }
         sequence = found->record.last().next();
         found = MORTAR_TRY(scan.next(fiber, sequence));
         run.reaches_mark = found && found->file_offset != run.end_offset;
@@ -199,9 +214,10 @@ Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fib
     return std::optional(run);
 }
 
-SurvivingSegment::MaybeFound SurvivingSegment::continue_at(Fiber& fiber, const Run& run) {
-    scan_->set_place(run.first.file_offset);
-    return scan_->next(fiber, run.first.record.sequence);
+SurvivingSegment::MaybeFound SurvivingSegment::continue_at(Fiber& fiber,
+                                                           const RecordScan::Found& found) {
+    scan_->set_place(found.file_offset);
+    return scan_->next(fiber, found.record.sequence);
 }
 
 Result<void> SurvivingSegment::examine_end(Fiber& fiber) {

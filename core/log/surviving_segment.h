@@ -54,8 +54,9 @@ class SurvivingSegment {
     struct Run {
         RecordScan::Found first;
         std::uint64_t end_offset = 0;
-        bool crosses_block = false;  // a checksum then ties two blocks together
-        bool reaches_mark = false;   // the file continues it after a mark, or ends with it
+        // The first record in the first of its blocks that a checksum ties to the next block.
+        std::optional<RecordScan::Found> tied = {};
+        bool reaches_mark = false;  // the file continues it after a mark, or ends with it
     };
 
     explicit SurvivingSegment(Extent extent) : extent_(extent), next_(extent.base) {}
@@ -64,7 +65,7 @@ class SurvivingSegment {
     MaybeFound step_over(Fiber& fiber);
     MaybeFound search_bytes(Fiber& fiber, std::uint64_t end_offset);
     Result<std::optional<Run>> run_at(Fiber& fiber, std::uint64_t file_offset, Sequence sequence);
-    MaybeFound continue_at(Fiber& fiber, const Run& run);
+    MaybeFound continue_at(Fiber& fiber, const RecordScan::Found& found);
     Result<void> examine_end(Fiber& fiber);
     Result<ByteVector> read_bytes(Fiber& fiber, std::uint64_t file_offset, std::size_t size_bytes);
 

@@ -139,19 +139,27 @@ class StoredBatchesTest {
 
     // Through both protocols.
     Result<void> expect_messages(std::uint64_t from) {
-        const ByteVector result = MORTAR_TRY(client_.send(client::encoded(wire::Read{
-            .topic_id = log_.topic_id, .positions = {{log_.partition, Sequence(from)}}})));
+        const bool has_gap = lost_batch_.has_value();
+        const ByteVector result = MORTAR_TRY(
+            client_.send(client::encoded(wire::Read{.topic_id = log_.topic_id,
+                                                    .positions = {{log_.partition, Sequence(from)}},
+                                                    .passes_gaps = has_gap})));
+        const std::vector<wire::StoredMessage> messages =
+            has_gap ? MORTAR_TRY(wire::decode_read_result_with_gaps(result)).messages
+                    : MORTAR_TRY(wire::decode_read_result(result));
         std::map<std::uint64_t, std::string> expected;
         std::map<std::uint64_t, std::string> seen;
         for (std::uint64_t sequence = from; sequence <= LAST; ++sequence) {
             if ((sequence - 1) / BATCH_SIZE != lost_batch_) expected[sequence] = value_at(sequence);
         }
-        for (const wire::StoredMessage& message : MORTAR_TRY(wire::decode_read_result(result)))
+        for (const wire::StoredMessage& message : messages)
             seen[message.sequence.value] = as_string_view(message.value);
         MORTAR_TRY(cluster_.expect(seen == expected, "a READ returns all from its position on"));
         seen.clear();
         for (const kafka_wire::Batch& batch :
              MORTAR_TRY(kafka_.fetch(TOPIC, static_cast<std::int64_t>(from) - 1))) {
+            // A control batch takes a consumer past a gap at the end.
+            if (has_gap && batch.is_control) continue;
             for (const kafka_wire::Record& record : batch.records)
                 seen[static_cast<std::uint64_t>(record.offset) + 1] = record.value.value_or("");
         }

@@ -22,7 +22,7 @@ from local_cluster import LocalCluster, wait_until
 
 BIN = Path(sys.argv.pop(1)).resolve()
 FROZEN = TESTS / "golden/data"
-BLOCK = 4096
+BLOCK, HEAD = 4096, 56
 
 
 def lines_of(values):
@@ -261,7 +261,9 @@ class Damaged(Case):
         self.stop()
         (own,), (foreign,) = self.segments(1), self.segments(3)
         intact = own.read_bytes()
-        for first, count in (1, 1), (1, 20), (3, 1):
+        # If only the length of a record precedes the block, the other log's record is intact and in its place, also for a broker.
+        undetectable = {(match.start() - HEAD + 7) // BLOCK for match in re.finditer(b"message ", intact) if (match.start() - HEAD + 7) % BLOCK < 7}
+        for first, count in (1, 20), *((block, 1) for block in range(1, 9) if block not in undetectable):
             own.write_bytes(intact)
             overwrite(own, first * BLOCK, foreign.read_bytes()[first * BLOCK:(first + count) * BLOCK])
             self.assertEqual([value for value in values_of(self.export("orders", code=1)) if value.isupper()], [])

@@ -13,8 +13,10 @@
 #include <climits>
 #include <csignal>
 #include <shared_mutex>
+#include <tuple>
 #include <utility>
 
+#include "core/env/padded_write.h"
 #include "io-real/descriptor.h"
 #include "io-real/direct_policy.h"
 #include "io-real/direct_writer.h"
@@ -83,6 +85,16 @@ Result<void> write_fully(int fd, const std::string& path, std::uint64_t file_off
         while (index < parts.size() && offset >= parts[index].size())
             offset -= parts[index++].size();
     }
+}
+
+// See padded_write.h. Without the extra bytes the file is just as valid, so errors do not matter. Nobody else may be writing to it.
+void extend_padded_file(int fd, std::uint64_t file_offset, std::span<const ByteSpan> parts) {
+    std::uint64_t end = file_offset;
+    for (const ByteSpan part : parts)
+        end += part.size();
+    const std::uint64_t padding = -end % DirectWriter::ALIGNMENT_BYTES;
+    if (padding == 0 || std::cmp_not_equal(::lseek(fd, 0, SEEK_END), end + padding)) return;
+    std::ignore = ::ftruncate(fd, static_cast<off_t>(end + padding + PADDED_FILE_EXTRA_BYTES));
 }
 
 class RealFile final : public File {
@@ -196,8 +208,10 @@ class RealFile final : public File {
     Result<void> write_directly(Use& use, std::uint64_t file_offset,
                                 std::span<const ByteSpan> parts) {
         int outcome = DirectWriter::USE_PAGE_CACHE;
-        if (const std::unique_lock access(access_, std::try_to_lock); access)
+        if (const std::unique_lock access(access_, std::try_to_lock); access) {
             outcome = direct_.write(use.fd(), file_offset, parts);
+            if (outcome == 0) extend_padded_file(use.fd(), file_offset, parts);
+        }
         if (outcome == DirectWriter::USE_PAGE_CACHE) return write_now(use, file_offset, parts);
         use.note_write();
         if (outcome == 0) return {};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/env/padded_write.h"
 #include "io-sim/node.h"
 
 namespace mortar::sim {
@@ -145,7 +146,12 @@ class SimFile final : public File {
             return File::write_and_sync(fiber, file_offset, parts);
         std::vector<ByteSpan> padded(parts.begin(), parts.end());
         padded.push_back(ByteSpan(BLOCK).first(-total_bytes(parts) % BLOCK.size()));
-        return File::write_and_sync(fiber, file_offset, padded);
+        MORTAR_TRY(write_at(fiber, file_offset, padded));
+        const std::uint64_t end = file_offset + total_bytes(padded);
+        if (!padded.back().empty() && disk_.state_.inode(inode_).cached.size_bytes == end &&
+            room_for(end, PADDED_FILE_EXTRA_BYTES) == PADDED_FILE_EXTRA_BYTES)
+            disk_.state_.truncate(inode_, end + PADDED_FILE_EXTRA_BYTES);
+        return sync_data(fiber);
     }
 
     Result<void> sync_data(Fiber& fiber) override { return sync(fiber, DiskOp::SYNC_DATA); }

@@ -4,6 +4,7 @@
 // with the sector layout are spared. Like bitrot, it waits while another broker is blank.
 #include <algorithm>
 
+#include "core/log/unfinished_write.h"
 #include "nemesis/log_files.h"
 #include "nemesis/nemesis.h"
 
@@ -73,6 +74,8 @@ bool strike_blocks(SimDisk& disk, const std::string& path, BlockFault fault, boo
     if (fault == BlockFault::TRUNCATED) {
         if (rng.one_in(2))
             offset += rng.below(std::min<std::uint64_t>(PAGE_BYTES, written - offset));
+        // To a length that a write leaves, it would be a dropped write, which the fault budget excludes.
+        if (end_mark_offset_for(offset)) --offset;
         disk.shorten(path, offset);
     } else {
         ByteVector bytes;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/env/raise_alarm.h"
 #include "core/log/journal_cleaner.h"
 #include "core/log/whole_file.h"
 
@@ -48,6 +49,10 @@ Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
     MORTAR_ASSERT(!is_enabled_);
     RecoveredJournal found = MORTAR_TRY(recover_journal(fiber, env_.disk));
     if (found.loss != JournalLoss::NONE) MORTAR_TRY(before_repair(fiber, found.loss, found.damage));
+    if (found.loss == JournalLoss::NONE && !found.damage.empty()) {
+        raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN,
+                    {{"found", found.damage}, {"unfinished", "true"}});
+    }
     if (found.loss == JournalLoss::MANIFEST)
         MORTAR_TRY(make_folders_durably(fiber, env_.disk, JOURNAL_DIRECTORY));
     // The last file's name may not be durable yet, and the next file must not outlive it.

@@ -2,9 +2,22 @@
 
 #include <utility>
 
+#include "core/log/unfinished_write.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
+namespace {
+
+// The salt that follows the spare's own. A head with another number may be an older one, whose next salt has been used already.
+std::optional<std::uint64_t> next_salt_of_spare(Fiber& fiber, Disk& disk, const std::string& path,
+                                                std::uint64_t freed_number) {
+    const Result<ByteVector> start = read_file_start(fiber, disk, path, SECTOR_BYTES);
+    const Result<JournalHead> head = start.ok() ? decode_journal_head(*start, path) : start.error();
+    if (!head.ok() || head->number != freed_number) return std::nullopt;
+    return head->salt + REUSED_SALT_STEP;
+}
+
+}  // namespace
 
 JournalFile::JournalFile(Env& env, std::uint64_t number, std::uint64_t end_offset)
     : env_(env), salts_(env.rng.stream("journal.salt")), head_{number}, end_offset_(end_offset) {}
@@ -17,7 +30,12 @@ Result<void> JournalFile::roll(Fiber& fiber, std::uint64_t grow_bytes_max, ByteS
     // Never after an attempt at the next file, which may have left a head that ends this one.
     is_replaceable_ = is_replaceable_ && !reuses && wants_blocks_ == head_.has_blocks;
     MORTAR_SOMETIMES(is_replaceable_, "journal: a file without rounds is replaced");
-    const JournalHead head{is_replaceable_ ? head_.number : head_.number + 1, salts_.next(),
+    std::uint64_t salt = salts_.next();
+    if (reuses) {
+        const std::string path = join_path(JOURNAL_DIRECTORY, spare_name());
+        salt = next_salt_of_spare(fiber, env_.disk, path, head_.number - 1).value_or(salt);
+    }
+    const JournalHead head{is_replaceable_ ? head_.number : head_.number + 1, salt,
                            is_replaceable_ ? head_.previous_end : end_offset_, wants_blocks_,
                            reuses};
     ByteVector bytes = encode_journal_head(head);

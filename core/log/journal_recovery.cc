@@ -7,6 +7,7 @@
 #include <span>
 #include <utility>
 
+#include "core/log/unfinished_write.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -200,9 +201,13 @@ class JournalReader {
         MORTAR_ASSERT(found_.last_round.empty() == (found_.end_offset == last.next_offset));
         MORTAR_SOMETIMES(file.head.is_reused, "journal: a start finds a reused file");
         if (is_clean_journal_end(*file.bytes, last.next_offset, file.head)) return;
-        MORTAR_SOMETIMES(true, "journal: the last round is torn");
-        note(JournalLoss::TORN_TAIL,
-             file.path + " ends with a torn round at offset " + std::to_string(last.next_offset));
+        std::string torn =
+            file.path + " ends with a torn round at offset " + std::to_string(last.next_offset);
+        const bool is_unfinished = is_unfinished_round(*file.bytes, last.next_offset, file.head);
+        MORTAR_SOMETIMES(is_unfinished, "journal: the last round was never completed");
+        MORTAR_SOMETIMES(!is_unfinished, "journal: the last round is torn");
+        if (!is_unfinished) return note(JournalLoss::TORN_TAIL, std::move(torn));
+        if (found_.loss == JournalLoss::NONE) found_.damage = std::move(torn);
     }
 
     Disk& disk_;

@@ -11,6 +11,7 @@
 #include "core/log/segment_owner.h"
 #include "core/log/stale_segments.h"
 #include "core/log/truncation_points.h"
+#include "core/log/unfinished_write.h"
 #include "core/log/whole_file.h"
 
 namespace mortar {
@@ -71,10 +72,11 @@ class Recovery {
         if (log_.faulty_from) MORTAR_TRY(find_claim(fiber));
         MORTAR_SOMETIMES(has_remains_ && known_.is_all, "log: torn tail that was never told");
         MORTAR_SOMETIMES(has_remains_ && log_.faulty_from, "log: torn tail behind damage");
+        const bool is_harmless = known_.is_all || is_last_write_harmless();
         const bool is_tail_torn =
-            has_remains_ && !known_.is_all && !MORTAR_TRY(is_tail_in_journal(fiber));
-        // J5: unless this process knows better, only the journal's records make a torn tail harmless.
-        MORTAR_ASSERT(!has_remains_ || is_tail_torn || known_.is_all ||
+            has_remains_ && !is_harmless && !MORTAR_TRY(is_tail_in_journal(fiber));
+        // J5: without such proof, only the journal's records make a torn tail harmless.
+        MORTAR_ASSERT(!has_remains_ || is_tail_torn || is_harmless ||
                       !log_.journaled.records.empty());
         if (is_tail_torn) MORTAR_TRY(report_uncertain_end(fiber));
         if (!log_.faulty_from) MORTAR_TRY(secure_last_batch(fiber));
@@ -191,6 +193,13 @@ class Recovery {
                                 ", but record " + std::to_string(replay_.claimed().last.value) +
                                 " was synced");
         log_.journaled = {};
+    }
+
+    // J5: the last write was never completed, or the log has all of its records again.
+    bool is_last_write_harmless() const {
+        if (log_.faulty_from) return false;
+        return last_write_.is_unfinished ||
+               (last_write_.last && *last_write_.last <= log_.journaled.end.last);
     }
 
     // True if the torn batch ends where the journal's records would. A further record, which may have been confirmed without
@@ -462,13 +471,25 @@ class Recovery {
             return {};
         }
         MORTAR_SOMETIMES(true, "log: torn tail left behind");
+        if (listed_[segment_].has_head && segment.layout().has_blocks())
+            last_write_ = MORTAR_TRY(examine_last_write(fiber));
+        MORTAR_SOMETIMES(last_write_.is_unfinished, "log: the last batch was never completed");
         log_.cut_tail_bytes =
             listed_[segment_].size_bytes - std::min(listed_[segment_].size_bytes, torn_at);
         raise_alarm(env_.log, Alarm::LOG_TAIL_CUT,
                     {{"log", name_},
                      {"next_sequence", std::to_string(next_.value)},
-                     {"bytes", std::to_string(log_.cut_tail_bytes)}});
+                     {"bytes", std::to_string(log_.cut_tail_bytes)},
+                     {"unfinished", last_write_.is_unfinished ? "true" : "false"}});
         return {};
+    }
+
+    Result<LastWrite> examine_last_write(Fiber& fiber) {
+        Segment& segment = *log_.segments[segment_];
+        const std::shared_ptr<File> file = MORTAR_TRY(segment.file(fiber));
+        const WalkedSegment walked{segment.base_sequence(), next_, place_, batch_first_,
+                                   batch_place_};
+        return mortar::examine_last_write(fiber, *file, segment.layout(), walked);
     }
 
     // The scan stands after the last record of the last segment, which precedes `next`.
@@ -627,6 +648,7 @@ class Recovery {
     Sequence batch_first_{1};  // of the last batch walked, or where the walk began
     std::uint64_t batch_place_ = 0;
     std::optional<RecordScan::EndMark> end_mark_;  // of the last segment
+    LastWrite last_write_;                         // likewise, if its tail is torn
     bool finished_ = false;
     bool has_remains_ = false;  // behind the last record stands something other than a clean end
 };

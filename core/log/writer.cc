@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "core/log/byte_parts.h"
+#include "core/log/unfinished_write.h"
 
 namespace mortar {
 namespace {
@@ -306,6 +307,13 @@ Result<void> LogWriter::run_batch(Fiber& fiber, Step batch) {
     write_end_ = batch_end;
     if (file_layout_.has_blocks()) {
         MORTAR_ASSERT(file_layout_.is_aligned(batch.file_offset));
+        // Only now is it known what the BATCH mark must say. The first record follows that mark.
+        if (!batch.marks.empty()) {
+            const Sequence first = unverified_first_sequence(batch.parts[1]).value_or(Sequence());
+            const BatchOutline outline{first, Sequence(batch.last_sequence), batch.size_bytes};
+            batch.parts.front() = batch.marks.emplace_front(
+                file_layout_.mark(MarkKind::BATCH, batch.file_offset, outline.encode()));
+        }
         // A file that is never grown may still be longer, after a power loss.
         if (grow_bytes_max_ == 0 || needed_end > grown_end_) {
             batch.parts.emplace_back(batch.marks.emplace_front(
@@ -388,6 +396,9 @@ Result<void> LogWriter::write_filler(Fiber& fiber, File& file, std::uint64_t fro
         }
         parts.push_back(zeros(count));
     }
+    // The file then has a length that proves a round beyond it unfinished.
+    if (file_layout_.has_blocks())
+        parts.emplace_back(marks.emplace_front(file_layout_.mark(MarkKind::END, to)));
     return file.write_at(fiber, from, parts);
 }
 

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "core/env/raise_alarm.h"
+#include "core/log/unfinished_write.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
 
@@ -96,6 +97,14 @@ class LogWindow {
         const ByteSpan block = MORTAR_TRY(view(fiber, file_offset, BLOCK_BYTES));
         if (layout_.read_end_block(file_offset, block) != last.value) return false;
         return is_zero_from(fiber, file_offset + MARK_BYTES);
+    }
+
+    // Whether the file proves that no write from file_offset on was completed. last: as above.
+    Result<bool> is_unfinished(Fiber& fiber, std::uint64_t file_offset, MutationId last) {
+        if (!layout_.has_blocks()) return false;
+        const ByteSpan mark = MORTAR_TRY(view(fiber, file_offset, MARK_BYTES));
+        return layout_.read_mark(MarkKind::END, file_offset, mark) == last.value ||
+               end_mark_offset_for(size_bytes_) == file_offset;
     }
 
     // The last mutation that an END mark from file_offset on names; 0 without one.
@@ -396,6 +405,9 @@ class Recovery {
         replay.result.has_blocks = log.layout.has_blocks();
         replay.result.is_tail_torn = !MORTAR_TRY(window.is_clean_end(fiber, file_offset, last));
         MORTAR_SOMETIMES(replay.result.is_tail_torn, "metadata log has a torn tail");
+        replay.result.is_tail_unfinished =
+            replay.result.is_tail_torn &&
+            MORTAR_TRY(window.is_unfinished(fiber, file_offset, last));
         const bool is_empty = log.layout.has_blocks()
                                   ? last == MutationId{} && !replay.result.is_tail_torn
                                   : size_bytes <= METADATA_ALIGN_BYTES;

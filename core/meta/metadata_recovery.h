@@ -38,8 +38,10 @@ struct RecoveredMetadata {
     bool is_tail_clean = false;
     bool has_blocks = false;  // the layout of that file
     // Behind its last record stands something that is none: a record that was never finished, or one that was synced, and
-    // perhaps acknowledged, and is damaged. Nobody here can tell. In the block layout also: its END mark is missing.
+    // perhaps acknowledged, and is damaged. In the block layout also: its END mark is missing.
     bool is_tail_torn = false;
+    // The file proves that the torn record was never synced (core/log/unfinished_write.h).
+    bool is_tail_unfinished = false;
     MutationId base;  // of the snapshot that the state was built on; 0 = none
     std::vector<std::string> damaged_snapshots;  // names of files that were not needed
 };

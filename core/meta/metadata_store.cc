@@ -40,8 +40,10 @@ Result<Sequence> MetadataStore::recover(Fiber& fiber,
     // The generation that is written below takes the torn file's place.
     if (recovered.is_tail_torn) {
         raise_alarm(env_.log, Alarm::METADATA_TAIL_TORN,
-                    {{"folder", directory}, {"behind", std::to_string(last().value)}});
-        if (before_repair) MORTAR_TRY(before_repair(fiber));
+                    {{"folder", directory},
+                     {"behind", std::to_string(last().value)},
+                     {"unfinished", recovered.is_tail_unfinished ? "true" : "false"}});
+        if (before_repair && !recovered.is_tail_unfinished) MORTAR_TRY(before_repair(fiber));
     }
     MORTAR_TRY(make_folders_durably(fiber, env_.disk, directory));
     MORTAR_TRY(files_.take_over(fiber, recovered));

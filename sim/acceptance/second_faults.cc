@@ -1,11 +1,11 @@
 // Two nodes hold the newest messages. One of them is down, and the other returns with faults in any of its files.
 // Then it loses every trace of a new topic, a node returns from an old disk image, every replica of a segment is corrupt in another
-// place, and last the newest metadata log is lost.
+// place, and the newest metadata log is lost. Last, the leader loses power in the middle of a write while a node is away.
 #include <fmt/format.h>
 
 #include <algorithm>
 
-#include "core/log/block_layout.h"
+#include "core/log/journal_format.h"
 #include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
@@ -238,6 +238,62 @@ Result<void> lose_the_log_after_a_snapshot(Site& site, const std::string& altere
                                          "the newest metadata log was lost");
 }
 
+// Of each write to a log that was under way, the disk keeps either the first block or all the rest.
+void lose_power_in_mid_write(BrokerNode& broker, bool keeps_first_block) {
+    SimDisk& disk = broker.node().disk();
+    DiskState image = disk.image();
+    std::vector<std::string> paths = log_files(disk, "topics", ".seg");
+    paths.push_back(newest_journal_file(disk));
+    for (const std::string& path : paths) {
+        const InodeNumber file = image.find_durable(path).value();
+        SyncSnapshot landed = image.begin_sync(file);
+        if (landed.pages.empty()) continue;
+        // What a reused file held before need not be recognizable.
+        const Result<JournalHead> head = decode_journal_head(disk.durable_read(path).value(), path);
+        if (keeps_first_block && !(head.ok() && head->is_reused)) {
+            landed.pages.resize(1);
+            landed.size_dirty = false;
+        } else {
+            landed.pages.erase(landed.pages.begin());
+        }
+        image.commit_sync(file, landed);
+    }
+    image.lose_power({});
+    Site::power_off(broker);
+    disk.restore(std::move(image));
+}
+
+Result<void> tear_a_write_while_a_node_is_away(Site& site, std::size_t value_bytes) {
+    DrillCluster& cluster = site.cluster();
+    BrokerNode& torn = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& absent = cluster.draw_other(torn);
+    const std::string topic = fmt::format("torn{}", value_bytes);
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic(topic));
+    MORTAR_TRY(site.publish(topic));
+    MORTAR_TRY(client.publish(log, 1, value_bytes));
+    cluster.kill(absent);
+    DiskFaults& faults = torn.node().disk().faults();
+    faults.fails = [&](const DiskOperation& operation) {
+        if (operation.op == DiskOp::WRITE && operation.fiber.ends_with(".writer")) {
+            faults.slow_files = {.prefix = std::string(operation.path),
+                                 .stalled_until = cluster.world().now() + seconds(3600),
+                                 .is_of_syncs_only = true};
+        }
+        return false;
+    };
+    // It waits for that sync, and times out.
+    (void)client.publish(log, 1, value_bytes);
+    lose_power_in_mid_write(torn, cluster.rng().one_in(2));
+    faults = {};
+    cluster.start(torn);
+    MORTAR_TRY(cluster.expect(cluster.await_leader(ELECTION_WAIT * 2).ok(),
+                              "a write that was never completed blocks no election"));
+    cluster.start(absent);
+    MORTAR_TRY(cluster.await_healthy());
+    return site.expect_acknowledged();
+}
+
 }  // namespace
 
 Result<void> accept_second_faults(Site& site) {
@@ -272,7 +328,11 @@ Result<void> accept_second_faults(Site& site) {
     MORTAR_TRY(lose_every_trace_of_a_topic(site));
     MORTAR_TRY(return_from_old_image(site, topics.front()));
     MORTAR_TRY(corrupt_every_replica(site));
-    return lose_the_log_after_a_snapshot(site, topics.back());
+    MORTAR_TRY(lose_the_log_after_a_snapshot(site, topics.back()));
+    // The larger message skips the journal.
+    for (const std::size_t value_bytes : {10'000u, 300'000u})
+        MORTAR_TRY(tear_a_write_while_a_node_is_away(site, value_bytes));
+    return {};
 }
 
 }  // namespace mortar::sim

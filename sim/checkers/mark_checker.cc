@@ -24,6 +24,8 @@ class MarksTold final : public DiskChecker {
     explicit MarksTold(Violations& violations) : DiskChecker(43, violations) {}
 
     void on_alarm(std::size_t broker, Alarm alarm, std::string_view detail) override {
+        // Nothing is lost then. If that claim is false, checker 22 finds a vote that lacks a confirmed record.
+        if (detail.ends_with("unfinished=true")) return;
         if (alarm == Alarm::JOURNAL_TAIL_TORN || alarm == Alarm::JOURNAL_DAMAGED)
             lives_[broker].owes_journal_mark = true;
         // Only a start names the runbook. A running broker writes its metadata again from memory.

@@ -53,6 +53,7 @@ bool is_own_mark(ByteSpan mark, const std::string& directory, std::uint64_t base
              (std::uint64_t{crc32c(as_byte_span(directory))} << 32) ^ base_sequence);
     store_be(&covered[8], offset);
     store_be(&covered[16], std::uint64_t{number<std::uint32_t>(mark, 0)});
+    store_be(&covered[24], number<std::uint64_t>(mark, 8));
     return crc32c(covered) == number<std::uint32_t>(mark, 4);
 }
 

@@ -9,11 +9,9 @@ compressed batches write to the same partitions.
 """
 
 import contextlib
-import fcntl
 import os
 import pathlib
 import random
-import struct
 import subprocess
 import sys
 
@@ -22,8 +20,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
 import install_clients
 import reused_journal
 from local_broker import LocalBroker, free_ports
+from loop_volume import cut_power
 
-FS_IOC_SHUTDOWN, WITHOUT_LOG_FLUSH = 0x8004587D, 2
 SKIPPED = 77
 CODECS = ("zstd", "lz4", "gzip", "snappy")
 KAFKA_ADDRESS = f"127.0.0.1:{free_ports(1)[0]}"
@@ -37,15 +35,6 @@ def mounted(broker):
     finally:
         broker.stop()
         subprocess.run(["umount", broker.data.parent], check=True)
-
-
-def cut_power(volume):
-    assert volume.is_mount()
-    descriptor = os.open(volume, os.O_RDONLY)
-    try:
-        fcntl.ioctl(descriptor, FS_IOC_SHUTDOWN, struct.pack("I", WITHOUT_LOG_FLUSH))
-    finally:
-        os.close(descriptor)
 
 
 def value_of(line):

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "core/env/padded_write.h"
 #include "io-real/descriptor.h"
 #include "io-real/direct_policy.h"
 #include "io-real/direct_writer.h"
@@ -81,7 +82,8 @@ TEST(DirectWrite, pads_with_zeros_and_leaves_no_stale_block_in_the_cache) {
             ASSERT_TRUE(write_in_parts(fiber, *file, at, bytes).ok());
             expected.resize(at);
             expected.insert(expected.end(), bytes.begin(), bytes.end());
-            if (pads) expected.resize((expected.size() + BLOCK - 1) / BLOCK * BLOCK);
+            if (pads && size % BLOCK != 0)
+                expected.resize((expected.size() / BLOCK + 1) * BLOCK + PADDED_FILE_EXTRA_BYTES);
             EXPECT_TRUE(read_file(fiber, *reader) == expected) << size;
             at += size / BLOCK * BLOCK;
         }

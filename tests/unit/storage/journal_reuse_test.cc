@@ -1,4 +1,5 @@
 // A journal whose files fill up, and are therefore reused.
+#include "core/log/unfinished_write.h"
 #include "tests/unit/storage/journaled_logs.h"
 
 namespace mortar::journal_test {
@@ -84,13 +85,24 @@ TEST_F(JournalReuse, reports_a_zeroed_last_round) {
     EXPECT_EQ(values_of(0), values);
 }
 
-TEST_F(JournalReuse, reports_a_round_whose_first_block_is_the_previous_end_mark) {
+TEST_F(JournalReuse, knows_a_round_for_unfinished_if_any_block_is_as_before) {
     const ByteVector before = content();
-    append_and_commit(0, "lost");
-    const std::uint64_t block = block_with("lost");
-    node.disk().overwrite(last_file(), block, ByteSpan(before).subspan(block, BLOCK_BYTES));
+    append_and_commit(0, "lost" + std::string(3 * BLOCK_BYTES, 'x'));
+    const ByteVector after = content();
+    const std::uint64_t start = block_with("lost");
+    for (std::uint64_t block = start; block < start + 4 * BLOCK_BYTES; block += BLOCK_BYTES) {
+        ByteVector torn = after;
+        std::copy_n(&before[block], BLOCK_BYTES, &torn[block]);
+        EXPECT_TRUE(is_unfinished_round(torn, start, head())) << block;
+        // An old round from elsewhere in the file is a misdirected write.
+        std::copy_n(&before[start + 8 * BLOCK_BYTES], BLOCK_BYTES, &torn[block]);
+        EXPECT_FALSE(is_unfinished_round(torn, start, head())) << block;
+    }
+    const std::uint64_t second = start + BLOCK_BYTES;
+    node.disk().overwrite(last_file(), second, ByteSpan(before).subspan(second));
     crash_and_recover();
-    EXPECT_EQ(loss, JournalLoss::TORN_TAIL);
+    EXPECT_EQ(loss, JournalLoss::NONE);
+    EXPECT_EQ(values_of(0), values);
 }
 
 TEST_F(JournalReuse, starts_a_file_only_when_the_last_is_full_however_busy_it_is) {

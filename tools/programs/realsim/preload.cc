@@ -226,8 +226,10 @@ ssize_t write_with(ssize_t (*real)(int, const iovec*, int, off_t), int fd, const
 }
 
 int truncate_with(int (*real)(int, off_t), int fd, off_t size) {
+    struct stat before {};
+    const bool extends = ::fstat(fd, &before) == 0 && size > before.st_size;
     const int result = real(fd, size);
-    if (g_disk == nullptr || result != 0) return result;
+    if (g_disk == nullptr || result != 0 || extends) return result;
     change_ranges(inode_of(fd), [size](DirtyRange& range) {
         range.end = std::min(range.end, static_cast<std::uint64_t>(size));
     });

@@ -1,0 +1,36 @@
+"""A file system on a loop device, whose power a test can cut. It needs root."""
+
+import fcntl
+import os
+import pathlib
+import struct
+import subprocess
+
+FS_IOC_SHUTDOWN, WITHOUT_LOG_FLUSH = 0x8004587D, 2
+
+
+class LoopVolume:
+    def __init__(self, path, file_system):
+        self.path = pathlib.Path(path)
+        self.image = self.path.with_suffix(".image")
+        self.path.mkdir()
+        subprocess.run(["truncate", "--size=2G", self.image], check=True)
+        subprocess.run([f"mkfs.{file_system}", "-q", self.image], check=True)
+
+    def mount(self):
+        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
+
+    def unmount(self):
+        # A file system that is shut down may refuse stat.
+        if str(self.path) in pathlib.Path("/proc/self/mounts").read_text().split():
+            subprocess.run(["umount", self.path], check=True)
+
+
+def cut_power(mount_point):
+    """Shuts the file system down without writing its log or any cached page. That does not cover a drive's own cache."""
+    assert mount_point.is_mount()
+    descriptor = os.open(mount_point, os.O_RDONLY)
+    try:
+        fcntl.ioctl(descriptor, FS_IOC_SHUTDOWN, struct.pack("I", WITHOUT_LOG_FLUSH))
+    finally:
+        os.close(descriptor)

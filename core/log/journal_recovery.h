@@ -16,7 +16,7 @@ namespace mortar {
 // In rising order of severity.
 enum class JournalLoss : std::uint8_t {
     NONE,
-    TORN_TAIL,  // the last round is incomplete or corrupt, or its END mark is missing
+    TORN_TAIL,  // the last round or its END mark is invalid, and may have been synced
     ROUNDS,     // synced rounds are corrupt or missing
     MANIFEST,   // nothing says how far the logs reached
 };
@@ -32,7 +32,7 @@ struct RecoveredJournal {
     std::uint64_t end_offset = FIRST_ROUND_OFFSET;
     std::uint64_t round_bytes = 0;
     JournalLoss loss = JournalLoss::NONE;
-    std::string damage;  // the most severe finding, for people
+    std::string damage;  // the most severe finding, for people; without a loss, an unfinished round
 };
 
 Result<RecoveredJournal> recover_journal(Fiber& fiber, Disk& disk);

@@ -12,6 +12,7 @@
 #include "core/fiber/deadline.h"
 #include "core/fiber/group.h"
 #include "core/replica/fiber_names.h"
+#include "core/replica/forced_election.h"
 #include "core/replica/nearer_voter.h"
 #include "core/replica/offline_choice.h"
 #include "core/replica/offline_mark.h"
@@ -27,6 +28,10 @@ constexpr Duration GIVE_WAY_SPACING = seconds(5);
 constexpr Duration CLOSED_CANDIDATE_SPACING = seconds(10);
 // For responses that are under way when a candidate's patience ends.
 constexpr Duration RESPONSE_PATIENCE = milliseconds(500);
+
+bool may_force(const ReplicaOptions& options) {
+    return options.forks != nullptr && options.forks->may_force(options.self);
+}
 
 std::vector<peer::CopyReport> report_copies(ReplicatedLogs& logs, const PromiseStore& store) {
     std::vector<peer::CopyReport> reports;
@@ -173,6 +178,8 @@ Result<bool> Election::pre_vote(Fiber& fiber, LeaderEpoch candidate_epoch) {
             if (vote.is_yes && vote.is_blank) ++blank_count;
         }
         if (yes_count >= majority_of(options_.nodes.size())) return true;
+        if (yes_count + blank_count >= majority_of(options_.nodes.size()) && may_force(options_))
+            return true;
         // The first start of all, or one that was interrupted.
         if (yes_count + blank_count == options_.nodes.size()) return true;
         const Result<void> waited = changed_.wait(fiber, deadline);
@@ -345,6 +352,18 @@ Choice Election::choose() const {
             unusable.insert(obstacle.log);
     }
     resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
+    // A further vote may make force needless, or bring a better replica.
+    const bool are_votes_in =
+        promises.size() == options_.nodes.size() ||
+        (has_waited_ && promises.size() >= majority_of(options_.nodes.size()));
+    if (choice.outcome != ChoiceOutcome::CHOSEN && are_votes_in && may_force(options_)) {
+        choice = choose_despite_loss(promises, options_.self);
+        for (const LogObstacle& obstacle : choice.obstacles)
+            unusable.insert(obstacle.log);
+        resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
+        return choice;
+    }
+    advise_forced_election(choice, promises);
     if (choice.outcome == ChoiceOutcome::CHOSEN || !is_all_empty) return choice;
     // The first start was interrupted: some have written replica/state, nobody has a record. Nothing can be lost; the
     // cluster that they belong to is the one that goes on.
@@ -430,6 +449,11 @@ void Election::log_votes(LeaderEpoch leader_epoch, const Choice& choice) const {
                            {"chosen_end", std::to_string(chosen->end.last.value)}});
         }
     }
+    if (may_force(options_)) {
+        env_.log.warn("election_forced",
+                      {{"leader_epoch", leader_epoch_text},
+                       {"reason", "an operator has accepted the loss of what the voters lack"}});
+    }
     env_.log.info("election_decided", {{"leader_epoch", leader_epoch_text}, {"voters", voters}});
 }
 
@@ -464,8 +488,10 @@ Result<void> Election::take_copies_or_give_way(Fiber& fiber, const Choice& choic
                                                ElectionWon& won) {
     const MonoTime now = env_.clock.now();
     const auto find_nearer = [&](const Choice& among) {
-        return now < may_give_way_at_ ? std::nullopt
-                                      : nearer_voter(among, promises_, options_.self);
+        // No other voter can win a forced election.
+        return now < may_give_way_at_ || may_force(options_)
+                   ? std::nullopt
+                   : nearer_voter(among, promises_, options_.self);
     };
     std::optional<NodeId> nearer = find_nearer(choice);
     Result<void> taken = take_metadata(fiber, choice, won);

@@ -8,12 +8,12 @@
 #include "core/base/assert.h"
 #include "core/fiber/deadline.h"
 #include "core/log/whole_file.h"
+#include "core/replica/forced_election.h"
 #include "core/replica/term_history.h"
 
 namespace mortar {
 namespace {
 
-constexpr std::uint64_t TERMS_FILE_BYTES_MAX = 32 * peer::TERM_COUNT_MAX;
 constexpr Duration SAVE_RETRY = seconds(2);
 constexpr Duration FAREWELL_TIMEOUT = seconds(1);
 
@@ -34,6 +34,8 @@ Result<void> ForkGuard::load(Fiber& fiber, bool holds_data) {
         if (!history.is(ErrorCode::NOT_FOUND)) return history.error();
     } else if (store_.is_blank() ? holds_data : history->cluster_id == store_.cluster_id()) {
         own_ = saved_ = *history;
+        // The permission was for the state that this node has lost.
+        if (store_.is_blank()) drop_unused_permissions(own_);
     }
     return {};
 }
@@ -106,6 +108,12 @@ void ForkGuard::review(NodeId node, Peer& peer) {
                fmt::format("their histories differ in leader epoch {}, as after disks were put "
                            "back to older copies",
                            fork->value));
+    } else if (!store_.is_blank() && peer.history.cluster_id == store_.cluster_id() &&
+               was_forced_after(peer.history, store_.promised_epoch())) {
+        // Its installation would truncate records that may be the last replicas of acknowledged ones.
+        refuse(node, peer,
+               "the others have continued without this node after `mortarmq cluster force-leader`, "
+               "and it may hold messages that they lack");
     } else if (store_.is_blank() && own_.cluster_id != peer.history.cluster_id &&
                has_established(own_) && !peer.history.terms.empty()) {
         MORTAR_SOMETIMES(true, "terms: a blank node holds the data of another cluster");
@@ -168,6 +176,17 @@ bool ForkGuard::have_forked(const Votes& votes) const {
         }
     }
     return false;
+}
+
+bool ForkGuard::may_force(NodeId self) const {
+    if (store_.is_blank() || !permits_forced_election(own_, self)) return false;
+    // A peer may know of an established term that this node did not live to save.
+    peer::Terms known = own_;
+    for (const auto& [node, peer] : peers_) {
+        if (!peer.refusal && peer.history.cluster_id == known.cluster_id)
+            merge_terms(known, peer.history);
+    }
+    return permits_forced_election(known, self);
 }
 
 void ForkGuard::on_elected(const Votes& votes, std::uint64_t incarnation) {

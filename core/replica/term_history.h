@@ -13,6 +13,7 @@
 namespace mortar {
 
 inline constexpr const char* TERMS_FILE_PATH = "replica/terms";
+inline constexpr std::uint64_t TERMS_FILE_BYTES_MAX = 32 * peer::TERM_COUNT_MAX;
 
 // The epoch of an established term in one history that the other rules out. Histories of different clusters have none.
 std::optional<LeaderEpoch> find_fork(const peer::Terms& one, const peer::Terms& other);

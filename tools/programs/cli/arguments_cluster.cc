@@ -1,6 +1,7 @@
 // The options and help of `leader`, `broker`, `cluster` and `top`.
 #include "tools/programs/cli/arguments.h"
 #include "tools/programs/cli/cluster_init.h"
+#include "tools/programs/cli/force_leader.h"
 #include "tools/programs/cli/local_command.h"
 
 namespace mortar::cli {
@@ -139,6 +140,7 @@ void add_cluster(cmdline::App& app, Invocation& invocation) {
     add_cluster_init(cluster, invocation);
     add_cluster_renew(cluster, invocation);
     add_cluster_upgrade(cluster, invocation);
+    add_cluster_force_leader(cluster, invocation);
     set_examples(cluster,
                  "  mortarmq cluster init mq1 mq2 mq3\n"
                  "  mortarmq cluster renew\n"

@@ -1,8 +1,6 @@
 #include "tools/programs/cli/backup.h"
 
 #include <fmt/format.h>
-#include <grp.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,6 +12,7 @@
 #include "core/backup/restore.h"
 #include "io-real/real_env.h"
 #include "tools/programs/cli/archive_file.h"
+#include "tools/programs/cli/directory_owner.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -122,15 +121,6 @@ int with_archive(const GlobalOptions& options, const std::string& file, ArchiveI
     if (!contents.ok()) return refuse_archive(file, contents.error());
     print_summary(options, result, *contents, input.size_bytes());
     return EXIT_DONE;
-}
-
-// Files that root made would lock out the broker's own user.
-bool become_owner_of(const std::string& directory) {
-    struct stat status {};
-    if (::geteuid() != 0 || ::stat(directory.c_str(), &status) != 0 || status.st_uid == 0)
-        return true;
-    return ::setgroups(0, nullptr) == 0 && ::setgid(status.st_gid) == 0 &&
-           ::setuid(status.st_uid) == 0;
 }
 
 }  // namespace

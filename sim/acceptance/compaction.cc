@@ -76,7 +76,10 @@ class CompactedTableTest {
         constexpr std::uint64_t FREE_BYTES = 96u << 20;  // too few for producers
         MORTAR_TRY(set_lag(3'600'000));
         MORTAR_TRY(overwrite());
+        // With one large disk, its node leads and only the followers are full.
+        const bool is_unequal = cluster_.world().stream("acceptance", "unequal_disks").one_in(2);
         for (const auto& broker : cluster_.brokers()) {
+            if (is_unequal && broker.get() == cluster_.leader()) continue;
             SimDisk& disk = broker->node().disk();
             disk.faults().capacity_bytes = disk.used_bytes() + FREE_BYTES;
         }

@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <array>
 
+#include "core/log/whole_file.h"
+#include "core/node/spare_files.h"
 #include "core/produce/admission.h"
 #include "nemesis/log_files.h"
 #include "sim/acceptance/acceptance.h"
@@ -174,6 +176,104 @@ Result<void> elect_with_a_full_follower(Site& site) {
     return cluster.delete_topic("spread");
 }
 
+// The kernel does this within half a minute.
+Result<void> sync_spare_files(DrillCluster& cluster, BrokerNode& broker) {
+    SimDisk& disk = broker.node().disk();
+    return cluster.call(broker.node(), "the spare files are synced", [&](Fiber& fiber) {
+        Result<void> synced = disk.sync_folder(fiber, SPARE_DIRECTORY);
+        for (const std::string& name : disk.cached_names(SPARE_DIRECTORY)) {
+            const auto file = disk.open(fiber, join_path(SPARE_DIRECTORY, name), OpenMode::READ);
+            if (synced.ok() && file.ok()) synced = (*file)->sync_data(fiber);
+        }
+        return synced;
+    });
+}
+
+Result<void> expect_served(DrillCluster& cluster, const std::string& topic, Sequence last) {
+    MORTAR_TRY(cluster.await("a leader is elected without any free space", REMEDY_WORKS_WITHIN,
+                             [&] { return cluster.leader() != nullptr; }));
+    for (const Sequence sequence : {Sequence(1), last}) {
+        const bool is_read = MORTAR_TRY(cluster.can_read(topic, sequence));
+        MORTAR_TRY(cluster.expect(is_read, "messages are read without any free space"));
+    }
+    MORTAR_TRY(cluster.take_backup());
+    return {};
+}
+
+// Another program also takes every byte that a node frees. The messages are only in the journal, and in no cache.
+Result<void> fill_to_the_last_byte(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    Rng& rng = cluster.rng();
+    for (const auto& broker : cluster.brokers()) {
+        broker->configure = [](BrokerOptions& options) {
+            use_production_reserve(options);
+            options.tail_cache_bytes = 1;
+        };
+    }
+    MORTAR_TRY(site.restart_all());
+    // The first cleaning after a start comes early.
+    cluster.wait(seconds(4));
+    for (const auto& broker : cluster.brokers())
+        MORTAR_TRY(sync_spare_files(cluster, *broker));
+    TestClient client(cluster);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("stranded"));
+    MORTAR_TRY(client.publish(log, FILLER_COUNT / 2, FILLER_VALUE_BYTES));
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& behind = cluster.draw_other(leader);
+    cluster.kill(behind);
+    const Sequence last = MORTAR_TRY(client.publish(log, FILLER_COUNT / 2, FILLER_VALUE_BYTES));
+    for (const auto& broker : cluster.brokers()) {
+        DiskFaults& faults = broker->node().disk().faults();
+        faults.capacity_bytes = 0;
+        faults.creation_needs_space = rng.one_in(2);
+    }
+    // The leader may not have noticed yet, so either outcome is right.
+    if (rng.one_in(2)) (void)cluster.publish_first_of(ProducerId(98), log, seconds(1));
+    cluster.kill(*MORTAR_TRY(cluster.await_leader(REMEDY_WORKS_WITHIN)));
+    cluster.start(behind);
+    MORTAR_TRY(expect_served(cluster, "stranded", last));
+    for (const auto& broker : cluster.brokers())
+        cluster.restart(*broker);
+    MORTAR_TRY(expect_served(cluster, "stranded", last));
+    MORTAR_TRY(cluster.delete_topic("stranded"));
+    return cluster.await("every node deletes without any free space", REMEDY_WORKS_WITHIN, [&] {
+        return std::ranges::all_of(cluster.brokers(), [log](const auto& broker) {
+            return broker->is_ready() && broker->has_deleted(log);
+        });
+    });
+}
+
+// The leader has room, but producers must leave a follower enough of it for compaction.
+Result<void> fill_the_followers(Site& site) {
+    constexpr std::uint64_t FREE_BYTES = FREE_SPACE_BYTES_MIN * 3 / 4;
+    DrillCluster& cluster = site.cluster();
+    const PartitionKey log{MORTAR_TRY(cluster.create_topic("unequal")), {}};
+    BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    BrokerNode& full = cluster.draw_other(leader);
+    BrokerNode& other = cluster.third(leader, full);
+    const auto fill = [](BrokerNode& broker) {
+        SimDisk& disk = broker.node().disk();
+        disk.faults().capacity_bytes = disk.used_bytes() + FREE_BYTES;
+    };
+    const auto takes_message = [&](std::uint64_t producer) {
+        cluster.wait(SPACE_SAMPLE_INTERVAL * 2);
+        return cluster.publish_first_of(ProducerId(producer), log, seconds(2)).ok();
+    };
+    fill(full);
+    MORTAR_TRY(cluster.expect(takes_message(96), "one full follower stops no producer"));
+    const bool is_other_down = cluster.rng().one_in(2);
+    if (is_other_down) {
+        cluster.kill(other);
+    } else {
+        fill(other);
+    }
+    MORTAR_TRY(
+        cluster.expect(!takes_message(97), "producers leave a majority the room for compaction"));
+    if (is_other_down) cluster.start(other);
+    enlarge_disks(cluster);
+    return cluster.expect(takes_message(97), "producers go on once a follower has room");
+}
+
 }  // namespace
 
 Result<void> accept_full_disks(Site& site) {
@@ -181,6 +281,11 @@ Result<void> accept_full_disks(Site& site) {
     MORTAR_TRY(fill_all_disks(site));
     MORTAR_TRY(cluster.rng().one_in(2) ? fill_before_the_write_back(site)
                                        : elect_with_a_full_follower(site));
+    for (const auto scenario : {fill_the_followers, fill_to_the_last_byte}) {
+        enlarge_disks(cluster);
+        MORTAR_TRY(cluster.await_healthy());
+        MORTAR_TRY(scenario(site));
+    }
     enlarge_disks(cluster);
     MORTAR_TRY(cluster.await_healthy());
     return site.expect_acknowledged();

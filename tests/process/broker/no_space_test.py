@@ -103,7 +103,7 @@ class LastByte:
 
     def expect_deleted(self):
         self.cluster.cli("topics", "delete", "t", "--yes")
-        self.assertNotIn("t\t", self.cluster.cli("topics", "list"))
+        wait_until(lambda: "t\t" not in self.cluster.cli("topics", "list"), "the topic to be unlisted")
         for node in self.nodes:
             if node.process.poll() is None:
                 wait_until(lambda node=node: not (node.data / "topics/1").exists(), "the removal of its files")

@@ -1,4 +1,4 @@
-"""Upgrades a cluster of an earlier release under traffic, rolls one node back and forward, and raises the storage format.
+"""Upgrades a cluster of an earlier release under traffic, rolls one node back and forward, and raises an older storage format.
 
 usage: rolling_upgrade.py OLD_BROKER NEW_BROKER
 """
@@ -9,6 +9,7 @@ import pathlib
 import subprocess
 import sys
 import threading
+import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from declare_manage import ALTER, DESCRIBE, RAISE_FORMAT, UPGRADE_REQUIRED, ManageError, manage
@@ -87,6 +88,14 @@ def stop(node):
     node.process = None
 
 
+def is_ready(node):
+    try:
+        with urllib.request.urlopen(f"http://{node.config['listen_admin']}/readyz", timeout=PATIENCE_SECONDS):
+            return True
+    except OSError:
+        return False
+
+
 def restart(cluster, node, broker):
     stop(node)
     node.broker = broker
@@ -151,9 +160,24 @@ def expect_stored_once(cluster, published):
     assert sum(partition["last_seq"] for partition in partitions) == len(published)
 
 
+def upgrade_within_format(cluster, traffic, old, new):
+    """The leader goes last, so that the others must become ready under a leader that does not tell them."""
+    leader = wait_in_sync(cluster)
+    for node in sorted(cluster.nodes, key=lambda each: each is leader):
+        stop(node)
+        traffic.flow()
+        node.broker = new
+        node.start()
+        wait_until(lambda node=node: is_ready(node), "the upgraded node is ready")
+    traffic.flow()
+    rolled_back = wait_in_sync(cluster)
+    for broker in (old, new):
+        restart(cluster, rolled_back, broker)
+        traffic.flow()
+
+
 def upgrade(cluster, traffic, old, new):
     first, second, third = cluster.nodes
-    traffic.flow()
     old_formats = formats(cluster)
     is_first_release = old_formats == [1, 1, 1]
     assert is_first_release or old_formats in ([2, 2, 2], [3, 3, 3]), old_formats
@@ -191,14 +215,17 @@ def main(old, new):
             client.create_topic(TOPIC, 4)
         traffic = Traffic(cluster.addresses())
         try:
-            upgrade(cluster, traffic, old, new)
+            traffic.flow()
+            keeps_format = formats(cluster) == NEWEST_FORMATS
+            (upgrade_within_format if keeps_format else upgrade)(cluster, traffic, old, new)
             traffic.finish()
         finally:
             traffic.abort()
 
         cluster.kill(*cluster.nodes)
-        for node in cluster.nodes:
-            expect_directory_refused(node, old)
+        if not keeps_format:
+            for node in cluster.nodes:
+                expect_directory_refused(node, old)
         cluster.start_new()
         expect_stored_once(cluster, traffic.published)
         print(f"{len(traffic.published)} messages were acknowledged, consumed and stored once")

@@ -13,6 +13,11 @@ constexpr std::int64_t POSITION_EARLIEST_LOCAL = -4;
 // The first version of ListOffsets with the positions -1, -2 and so on. The last two are in remote storage.
 constexpr std::array<std::int16_t, 6> FIRST_VERSION_WITH_POSITION = {0, 0, 7, 8, 9, 11};
 
+bool shows_all_commits(const Term& term, PartitionKey key) {
+    const Result<TopicView::Range> range = term.view.range_of(key);
+    return range.ok() && term.knows_end(*range) && range->last >= range->partition->commit_seq();
+}
+
 // Afterwards each partition without an error includes all that was acknowledged before the request.
 template <class Wanted>
 std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term,
@@ -34,7 +39,10 @@ std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Ter
     for (std::size_t i = 0; i < positions.size(); ++i) {
         if (positions[i].code != Code::NONE) continue;
         if (!skipped.ok()) {
-            positions[i].code = partition_code(skipped.error());
+            // The wait may have ended because of another partition, which has no majority.
+            if (!leads.ok() || !skipped.is(ErrorCode::QUORUM_LOST) ||
+                !shows_all_commits(**term, topic.key(partitions[i].index)))
+                positions[i].code = partition_code(skipped.error());
         } else if (const auto why = skipped->find(topic.key(partitions[i].index).partition);
                    why != skipped->end()) {
             positions[i].code = partition_code(why->second);

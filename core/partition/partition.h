@@ -161,6 +161,7 @@ class Partition final : public ReplicatedLog {
     bool is_lost(bool has_peers) const { return has_peers ? is_offline() : is_quarantined(); }
     Availability availability() const override { return availability_; }
     void set_availability(Availability availability) override;
+    std::uint64_t size_bytes() const override { return log_->stats().size_bytes; }
     std::vector<Sequence> segment_ends() const override;
     bool is_unopenable() const override { return is_unopenable_; }
     void set_unopenable(bool is_unopenable) { is_unopenable_ = is_unopenable; }

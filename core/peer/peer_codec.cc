@@ -356,6 +356,12 @@ void fields(V& v, Of<V, Install>& m) {
             before = log;
         });
     });
+    if (!m.offline) return;
+    v.tail(m.message_bytes, [&](Of<V, std::vector<std::uint32_t>>& sizes) {
+        v.list("message_bytes", sizes, sizeof(std::uint32_t),
+               [&v](Of<V, std::uint32_t>& size) { v.value("message_bytes", size); });
+        v.check("message_bytes", sizes.size() == m.base.size(), "not one for each log of base");
+    });
 }
 template <class V>
 void fields(V& v, Of<V, Offline>& m) {

@@ -53,7 +53,7 @@ inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_3 = 5;
 inline constexpr std::uint16_t PEER_VERSION_OF_OFFLINE_LOGS = 6;
 // A node that speaks this or a later version can store format 4.
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_4 = 6;
-// From this version on, heartbeats carry a LeaderReport and a FollowerReport, and PROBE is sent.
+// From this version on, heartbeats carry a LeaderReport and a FollowerReport, INSTALL carries message sizes, and PROBE is sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_PROBES = 7;
 
 // The version that every node must speak before a cluster is raised to a storage format.
@@ -286,6 +286,8 @@ struct Install {
     std::vector<InstallBase> base;     // ascending by log; METADATA_LOG first
     // v6, ascending: logs that have no base, and that nobody changes in this epoch.
     std::optional<std::vector<PartitionKey>> offline = {};
+    // v7, only after offline: the average bytes of a message in each log of base, by which a follower judges how far behind it is.
+    std::optional<std::vector<std::uint32_t>> message_bytes = {};
 };
 struct Installed {
     LeaderEpoch leader_epoch;

@@ -45,15 +45,15 @@ bool Caretaker::has_mark(PartitionKey key) const {
 
 void Caretaker::on_damaged(PartitionKey key) {
     const auto known = damaged_.find(key);
-    if (key == METADATA_LOG || (known != damaged_.end() && !known->second.missing_count)) return;
+    if (key == METADATA_LOG || (known != damaged_.end() && !known->second.is_only_behind)) return;
     damaged_.insert_or_assign(key, Damage{env_.clock.now()});
     ++stats_.damaged_count;
     wanted_.notify_all();
 }
 
-void Caretaker::on_behind(PartitionKey key, std::uint64_t missing_count) {
-    Damage& damage = damaged_.try_emplace(key, Damage{env_.clock.now(), {}, 0}).first->second;
-    if (damage.missing_count) damage.missing_count = missing_count;
+void Caretaker::on_behind(PartitionKey key, std::uint64_t missing_bytes) {
+    const Damage behind{.since = env_.clock.now(), .is_only_behind = true};
+    damaged_.try_emplace(key, behind).first->second.missing_bytes = missing_bytes;
 }
 
 bool Caretaker::holds_damage() const {
@@ -97,7 +97,7 @@ Result<void> Caretaker::tend_all(Fiber& fiber) {
     for (const auto& [key, damage] : damaged_)
         keys.push_back(key);
     std::ranges::stable_sort(keys, {},
-                             [this](PartitionKey key) { return damaged_.at(key).missing_count; });
+                             [this](PartitionKey key) { return damaged_.at(key).missing_bytes; });
     // In batches, because repairs that overlap share a lock which others need in between.
     for (std::size_t first = 0; first < keys.size(); first += REPAIRING_LOGS_MAX) {
         const std::size_t count = std::min(REPAIRING_LOGS_MAX, keys.size() - first);
@@ -142,7 +142,7 @@ Result<void> Caretaker::tend_and_report(Fiber& fiber, PartitionKey key) {
     const bool is_interrupted = done.is(ErrorCode::STALE_LEADER_EPOCH) ||
                                 done.is(ErrorCode::CONNECTION_CLOSED) ||
                                 done.is(ErrorCode::TIMED_OUT);
-    if (!found->second.missing_count) {
+    if (!found->second.is_only_behind) {
         env_.log.warn("log_not_repaired", {{"log", log_name(key)}, {"reason", reason}});
     } else if (!is_interrupted) {
         env_.log.warn("log_not_caught_up", {{"log", log_name(key)}, {"reason", reason}});
@@ -233,7 +233,7 @@ Result<void> Caretaker::note_whole(Fiber& fiber, PartitionKey key) {
     log = logs_.find(key);
     // Tended to again. The repair may have shown that the log has lost records too.
     if (log == nullptr || log->faulty_from() || has_mark(key) || lost_.contains(key)) return {};
-    if (const auto entry = damaged_.extract(key); entry && entry.mapped().missing_count) {
+    if (const auto entry = damaged_.extract(key); entry && entry.mapped().is_only_behind) {
         MORTAR_SOMETIMES(true, "caretaker: a log has caught up after its node's installation");
         env_.log.info("log_caught_up",
                       {{"log", log_name(key)}, {"end", std::to_string(log->end().last.value)}});

@@ -15,7 +15,6 @@
 
 #include <functional>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 
@@ -65,9 +64,9 @@ class Caretaker {
     void on_damaged(PartitionKey key);
     // It ends in front of from, and is known to have held more.
     void on_lost(PartitionKey key, Sequence from);
-    // An installation has left it out with an offline mark, because it lacks about so many messages. It is reconciled like a
-    // damaged log, after the next wake. Those that lack the fewest go first.
-    void on_behind(PartitionKey key, std::uint64_t missing_count);
+    // An installation has left it out with an offline mark, and it lacks about so many bytes. It is reconciled like a
+    // damaged log, after the next wake. Those that lack the least go first.
+    void on_behind(PartitionKey key, std::uint64_t missing_bytes);
     // Of a log that is open here, and not offline.
     bool holds_damage() const;
     // It has been damaged for DAMAGE_PATIENCE.
@@ -92,8 +91,8 @@ class Caretaker {
     struct Damage {
         MonoTime since;
         std::string reason = {};  // why the last repair failed
-        // Set if the log is only behind, and not known to be damaged.
-        std::optional<std::uint64_t> missing_count = {};
+        bool is_only_behind = false;
+        std::uint64_t missing_bytes = 0;
     };
 
     bool has_mark(PartitionKey key) const;

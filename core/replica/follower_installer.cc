@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/replica/backlog_estimate.h"
 #include "core/replica/fiber_names.h"
 #include "core/replica/offline_mark.h"
 
@@ -13,9 +14,11 @@ namespace {
 
 constexpr Duration RECONCILE_RETRY = milliseconds(200);
 constexpr Duration FULL_DISK_RETRY = seconds(1);
-// An installation stops fetching once it has taken this long and has received so many responses of full size. The second condition
-// keeps logs that lack only a few records in the installation, where they share their syncs.
+// An installation fetches the small logs for at least this long, and then the large ones for at most this long.
 constexpr Duration BACKLOG_PATIENCE = milliseconds(500);
+// A log is small if it lacks at most this part of a full response.
+constexpr std::uint64_t SMALL_LOGS_PER_FETCH = 16;
+// Small logs share their syncs in the installation, so they are postponed only after so many full responses.
 constexpr std::uint64_t BACKLOG_FETCH_COUNT = 2;
 
 std::map<PartitionKey, LogEnd> base_of(const peer::Install& install) {
@@ -186,16 +189,79 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
     MORTAR_TRY(mark_offline(fiber, store_, logs_, offline));
     excluded.insert(offline.begin(), offline.end());
     MORTAR_TRY(exclude_unopenable(fiber, excluded));
+    Plan plan = plan_of(install, excluded);
+    CopySource limits{
+        leader, install.leader_epoch, {}, deadline_after(env_.clock, BACKLOG_PATIENCE)};
+    limits.give_up_at_bytes =
+        catch_up_.fetched_bytes() + BACKLOG_FETCH_COUNT * options_.flow.fetch_bytes;
+    MORTAR_TRY(reconcile_some(fiber, install, plan.small, limits, excluded, plan.behind));
+
+    // On a slow link, a single response for a large log takes seconds.
+    limits = {leader, install.leader_epoch, {}, deadline_after(env_.clock, BACKLOG_PATIENCE)};
+    catch_up_.limit_requests(limits.give_up_at);
+    const Result<void> reconciled =
+        reconcile_some(fiber, install, plan.large, limits, excluded, plan.behind);
+    catch_up_.limit_requests(NEVER);
+    MORTAR_TRY(reconciled);
+
+    // For these logs, this epoch is like an installation that failed, until the Caretaker has reconciled them.
+    MORTAR_SOMETIMES(!plan.behind.empty(), "install: logs with a backlog are postponed");
+    MORTAR_TRY(mark_offline(fiber, store_, logs_, plan.behind));
+    excluded.insert(plan.behind.begin(), plan.behind.end());
+    if (!plan.behind.empty())
+        env_.log.info("logs_behind", {{"logs", std::to_string(plan.behind.size())}});
+    return make_all_durable(fiber, env_, logs_, excluded);
+}
+
+FollowerInstaller::Plan FollowerInstaller::plan_of(const peer::Install& install,
+                                                   const std::set<PartitionKey>& excluded) const {
+    const BacklogEstimate estimate(install);
+    std::vector<std::pair<std::uint64_t, PartitionKey>> missing;
+    for (const PartitionKey key : logs_.keys()) {
+        if (key == METADATA_LOG || excluded.contains(key)) continue;
+        missing.emplace_back(estimate.missing_bytes(*logs_.find(key)), key);
+    }
+    std::ranges::stable_sort(missing);
+    Plan plan;
+    // As much as a follower that is in sync can lack.
+    std::uint64_t bytes_left = options_.flow.in_flight_bytes;
+    for (const auto& [bytes, key] : missing) {
+        if (bytes <= options_.flow.fetch_bytes / SMALL_LOGS_PER_FETCH ||
+            has_known_damage(store_, logs_, key)) {
+            plan.small.push_back(key);
+        } else if (bytes <= bytes_left) {
+            bytes_left -= bytes;
+            plan.large.push_back(key);
+        } else {
+            plan.behind.push_back(key);
+        }
+    }
+    return plan;
+}
+
+// Adds to `behind` the logs that it does not finish within the limits, or that do not fit on the disk.
+Result<void> FollowerInstaller::reconcile_some(Fiber& fiber, const peer::Install& install,
+                                               const std::vector<PartitionKey>& keys,
+                                               const CopySource& limits,
+                                               std::set<PartitionKey>& excluded,
+                                               std::vector<PartitionKey>& behind) {
     const bool waits_for_space = may_use_reserve_soon();
-    const Sources sources = sources_of(leader, install, excluded);
+    const std::map<PartitionKey, LogEnd> base = base_of(install);
+    std::vector<std::pair<PartitionKey, CopySource>> sources;
+    for (const PartitionKey key : keys) {
+        CopySource& source = sources.emplace_back(key, limits).second;
+        source.end = end_in(base, key);
+        // A repair that is interrupted would start again, and an offline mark would hide where the damage is.
+        if (has_known_damage(store_, logs_, key)) source.give_up_at = NEVER;
+    }
     MORTAR_TRY(caretaker_.level_many(fiber, sources));
-    Sources behind;
     for (const auto& [key, source] : sources) {
         env_.scheduler.yield_if_due(fiber);
         MORTAR_TRY(catch_up_.still(install.leader_epoch));
-        if (logs_.find(key) == nullptr) continue;
-        if (missing_count(key, source) > 0 && catch_up_.has_given_up(source)) {
-            behind.emplace_back(key, source);
+        const ReplicatedLog* log = logs_.find(key);
+        if (log == nullptr) continue;
+        if (log->end().last < source.end.last && catch_up_.has_given_up(source)) {
+            behind.push_back(key);
             continue;
         }
         Result<void> reconciled = reconcile_log(fiber, key, source, excluded);
@@ -204,36 +270,9 @@ Result<void> FollowerInstaller::reconcile_logs(Fiber& fiber, NodeId leader,
             reconciled.is(ErrorCode::TIMED_OUT) && catch_up_.has_given_up(source);
         const bool lacks_space = reconciled.is(ErrorCode::STORAGE_HIGH_WATERMARK);
         if (!has_backlog && (!lacks_space || waits_for_space)) return reconciled;
-        behind.emplace_back(key, source);
+        behind.push_back(key);
     }
-    MORTAR_TRY(postpone(fiber, behind, excluded));
-    return make_all_durable(fiber, env_, logs_, excluded);
-}
-
-// The logs that lack the fewest messages come first.
-FollowerInstaller::Sources FollowerInstaller::sources_of(
-    NodeId leader, const peer::Install& install, const std::set<PartitionKey>& excluded) const {
-    const std::map<PartitionKey, LogEnd> base = base_of(install);
-    const MonoTime give_up_at = deadline_after(env_.clock, BACKLOG_PATIENCE);
-    const std::uint64_t give_up_at_bytes =
-        catch_up_.fetched_bytes() + BACKLOG_FETCH_COUNT * options_.flow.fetch_bytes;
-    Sources sources;
-    for (const PartitionKey key : logs_.keys()) {
-        if (key == METADATA_LOG || excluded.contains(key)) continue;
-        // A repair that is interrupted would start again, and an offline mark would hide where the damage is.
-        const MonoTime limit = has_known_damage(store_, logs_, key) ? NEVER : give_up_at;
-        sources.emplace_back(key, CopySource{leader, install.leader_epoch, end_in(base, key), limit,
-                                             give_up_at_bytes});
-    }
-    std::ranges::stable_sort(
-        sources, {}, [this](const auto& each) { return missing_count(each.first, each.second); });
-    return sources;
-}
-
-// At least so many. A log that has diverged lacks more.
-std::uint64_t FollowerInstaller::missing_count(PartitionKey key, const CopySource& source) const {
-    const Sequence held = logs_.find(key)->end().last;
-    return sequence_distance(std::min(held, source.end.last), source.end.last);
+    return {};
 }
 
 // Once a new leader has failed to find its majority elsewhere, fetches may use the disk's reserve (space_budget.h). That is worth
@@ -244,26 +283,16 @@ bool FollowerInstaller::may_use_reserve_soon() const {
            env_.clock.now() < tracker_.election_seen_at() + LEADER_HOPE;
 }
 
-// For these logs, this epoch is like an installation that failed, until the Caretaker has reconciled them.
-Result<void> FollowerInstaller::postpone(Fiber& fiber, const Sources& behind,
-                                         std::set<PartitionKey>& excluded) {
-    if (behind.empty()) return {};
-    MORTAR_SOMETIMES(true, "install: logs with a backlog are postponed");
-    std::vector<PartitionKey> keys;
-    keys.reserve(behind.size());
-    for (const auto& [key, source] : behind)
-        keys.push_back(key);
-    MORTAR_TRY(mark_offline(fiber, store_, logs_, keys));
-    std::uint64_t message_count = 0;
-    for (const auto& [key, source] : behind) {
-        excluded.insert(key);
-        if (logs_.find(key) == nullptr) continue;
-        message_count += missing_count(key, source);
-        caretaker_.on_behind(key, missing_count(key, source));
+// The marks also name the logs that were postponed before a restart.
+void FollowerInstaller::resume_backlog(const peer::Install& install) {
+    if (repair_.excluded().empty()) return;
+    const BacklogEstimate estimate(install);
+    for (const PartitionKey key : repair_.excluded()) {
+        const ReplicatedLog* log = logs_.find(key);
+        if (log != nullptr && !log->is_offline() &&
+            is_offline_mark(store_.mark_of(key).faulty_from))
+            caretaker_.on_behind(key, estimate.missing_bytes(*log));
     }
-    env_.log.info("logs_behind", {{"logs", std::to_string(keys.size())},
-                                  {"missing_messages", std::to_string(message_count)}});
-    return {};
 }
 
 // Their marks say that they took no part in this installation. The Caretaker reconciles each once it opens.
@@ -344,6 +373,7 @@ void FollowerInstaller::confirm(NodeId leader, const peer::Install& install) {
     }
     channel->second->send_message(installed);
     follower_.begin(install.leader_epoch, *channel->second, repair_.excluded());
+    resume_backlog(install);
     caretaker_.wake();
 }
 

@@ -12,7 +12,6 @@
 #include <map>
 #include <optional>
 #include <set>
-#include <utility>
 #include <vector>
 
 #include "core/fiber/group.h"
@@ -51,12 +50,19 @@ class FollowerInstaller {
     Result<void> reconcile_all(Fiber& fiber, NodeId leader, const peer::Install& install);
     Result<void> reconcile_logs(Fiber& fiber, NodeId leader, const peer::Install& install,
                                 std::set<PartitionKey>& excluded);
-    using Sources = std::vector<std::pair<PartitionKey, CopySource>>;
-    Sources sources_of(NodeId leader, const peer::Install& install,
-                       const std::set<PartitionKey>& excluded) const;
-    std::uint64_t missing_count(PartitionKey key, const CopySource& source) const;
+    // The logs to reconcile, by how much they lack. Within each list, those that lack the least come first.
+    struct Plan {
+        std::vector<PartitionKey> small;  // the damaged ones too
+        std::vector<PartitionKey> large;  // fetched only if that is quick
+        std::vector<PartitionKey> behind;
+    };
+    Plan plan_of(const peer::Install& install, const std::set<PartitionKey>& excluded) const;
+    Result<void> reconcile_some(Fiber& fiber, const peer::Install& install,
+                                const std::vector<PartitionKey>& keys, const CopySource& limits,
+                                std::set<PartitionKey>& excluded,
+                                std::vector<PartitionKey>& behind);
     bool may_use_reserve_soon() const;
-    Result<void> postpone(Fiber& fiber, const Sources& behind, std::set<PartitionKey>& excluded);
+    void resume_backlog(const peer::Install& install);
     Result<void> reconcile_log(Fiber& fiber, PartitionKey key, const CopySource& source,
                                std::set<PartitionKey>& excluded);
     Result<void> learn_commit(Fiber& fiber, const CopySource& source);

@@ -9,9 +9,18 @@
 namespace mortar {
 namespace {
 
+constexpr Duration KEEPING_UP_TIME = SOFT_GAP_TIME + HEARTBEAT_INTERVAL * 2;
+
 Error quorum_lost() {
     return make_error(ErrorCode::QUORUM_LOST,
                       "a majority of nodes does not confirm writes at present: retry later");
+}
+
+std::uint32_t average_message_bytes(const ReplicatedLog* log) {
+    if (log == nullptr || log->end().last <= log->trimmed().last) return 1;
+    const std::uint64_t count = sequence_distance(log->trimmed().last, log->end().last);
+    return static_cast<std::uint32_t>(
+        std::clamp<std::uint64_t>(log->size_bytes() / count, 1, UINT32_MAX));
 }
 
 }  // namespace
@@ -183,7 +192,11 @@ Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor
     tracker_.forget();
     tracker_.expect_election();
     const MonoTime deadline = deadline_after(env_.clock, HAND_OVER_TIMEOUT);
-    while (successor && is_leading() &&
+    const auto is_reachable = [this](NodeId node) {
+        const peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK);
+        return channel != nullptr && !channel->is_closed();
+    };
+    while (successor && is_leading() && is_reachable(*successor) &&
            (office_.has_pending() || !replication_.has_all(*successor))) {
         Result<void> waited = signal_.wait(fiber, deadline);
         if (waited.is(ErrorCode::CANCELLED)) return waited;
@@ -219,7 +232,9 @@ Result<void> LeaderRole::leave_slow_link(Fiber& fiber) {
     for (const NodeId node : replication_.term().followers) {
         if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK)) channel->close();
     }
-    return hand_over(fiber, std::nullopt);
+    // The follower that has the most stands first, so that it need not give way to the other.
+    return hand_over(fiber,
+                     std::ranges::min(followers(), {}, &FollowerStatus::lag_records).node_id);
 }
 
 void LeaderRole::request_election() {
@@ -238,14 +253,14 @@ Result<NodeId> LeaderRole::request_transfer(std::optional<NodeId> successor) {
     const std::string name = "node " + std::to_string(successor->value);
     if (follower == all.end())
         return make_error(ErrorCode::OUT_OF_RANGE, "the cluster has no " + name);
-    if (const std::string_view weakness = weakness_of(*follower); !weakness.empty()) {
+    if (const std::string weakness = weakness_of(*follower); !weakness.empty()) {
         return make_error(ErrorCode::OUT_OF_RANGE,
-                          name + " cannot take over, because it " + std::string(weakness));
+                          name + " cannot take over, because it " + weakness);
     }
-    // It would hand over again a second later.
-    if (const std::string_view trouble = disks_.trouble_of(*successor); !trouble.empty()) {
+    // Its leadership could not be confirmed, and leader_priority would soon end it.
+    if (peers_->channel(*successor, peer::Lane::BULK)->version() < peer::PEER_VERSION_OF_PROBES) {
         return make_error(ErrorCode::OUT_OF_RANGE,
-                          name + " cannot take over, because its disk is " + std::string(trouble));
+                          name + " cannot take over, because it runs an older release");
     }
     transferred_to_ = successor;
     succession_.request(*successor);
@@ -368,24 +383,33 @@ void LeaderRole::watch_link_speed() {
 }
 
 peer::LeaderReport LeaderRole::take_report() {
-    return {is_serving() && !needs_repair_() && find_weak_follower().empty(),
-            slow_link_.take_probe_request()};
+    return {is_serving() && find_weak_node().empty(), slow_link_.take_probe_request()};
 }
 
 // Empty if it has none.
-std::string_view LeaderRole::weakness_of(const FollowerStatus& follower) const {
+std::string LeaderRole::weakness_of(const FollowerStatus& follower) const {
     const auto answered = answered_at_.find(follower.node_id);
     if (!follower.is_connected) return "is not connected to the leader";
     if (answered == answered_at_.end() || env_.clock.now() >= answered->second + LEASE)
         return "does not answer the leader";
-    if (!follower.is_installed || !follower.is_in_sync) return "is catching up";
+    if (const std::string_view trouble = disks_.trouble_of(follower.node_id); !trouble.empty())
+        return "has a " + std::string(trouble) + " disk";
+    // A follower that has just returned counts as in sync until what it lacks is a second old.
+    const bool keeps_up =
+        follower.is_in_sync &&
+        (follower.lag_records == 0 || env_.clock.now() >= follower.in_sync_since + KEEPING_UP_TIME);
+    if (!follower.is_installed || !keeps_up) return "is catching up";
     return follower.needs_repair ? "needs repair" : "";
 }
 
-std::string LeaderRole::find_weak_follower() const {
+std::string LeaderRole::find_weak_node() const {
+    if (options_.is_single()) return {};
+    if (needs_repair_()) return "this node needs repair";
+    if (const std::string_view trouble = disks_.trouble_of(options_.self); !trouble.empty())
+        return "this node has a " + std::string(trouble) + " disk";
     for (const FollowerStatus& follower : followers()) {
-        if (const std::string_view weakness = weakness_of(follower); !weakness.empty())
-            return "node " + std::to_string(follower.node_id.value) + " " + std::string(weakness);
+        if (const std::string weakness = weakness_of(follower); !weakness.empty())
+            return "node " + std::to_string(follower.node_id.value) + " " + weakness;
     }
     return {};
 }
@@ -463,6 +487,12 @@ void LeaderRole::send_install(NodeId node) {
     install.heard = won_.heard;
     for (const auto& [key, end] : won_.base)
         install.base.push_back({key, end});
+    if (channel->version() >= peer::PEER_VERSION_OF_PROBES) {
+        install.offline = won_.offline;
+        install.message_bytes.emplace();
+        for (const peer::InstallBase& each : install.base)
+            install.message_bytes->push_back(average_message_bytes(logs_.find(each.log)));
+    }
     channel->send_message(install);
 }
 

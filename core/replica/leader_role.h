@@ -78,7 +78,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     const std::vector<PartitionKey>& offline_logs() const { return won_.offline; }
     HeartbeatSender& heartbeats() const { return *heartbeats_; }
     // Why stopping a node now could leave a log without a majority. Empty if it could not.
-    std::string find_weak_follower() const;
+    std::string find_weak_node() const;
     // What this leader has put into its logs. Complete once it has stepped down.
     LastTerm last_term() const;
     bool has_lost_majority() const { return lapsed_count_ >= LAPSED_HEARTBEATS_MAX; }
@@ -133,7 +133,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);
     bool is_connected_to_all() const;
-    std::string_view weakness_of(const FollowerStatus& follower) const;
+    std::string weakness_of(const FollowerStatus& follower) const;
     void send_install(NodeId node);
     Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);
     Result<void> resign(Fiber& fiber);

@@ -135,6 +135,9 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     const LeaderEpoch leader_epoch = store_.promised_epoch();
     const NodeId leader = store_.promised_to();
     if (!is_excluded(key) || !follower_.follows(leader_epoch)) return {};
+    // An installation may have taken it offline during the wait for the lock. It has no base then.
+    if (const ReplicatedLog* log = logs_.find(key); log != nullptr && log->is_offline())
+        return make_error(ErrorCode::DAMAGED, log_name(key) + " is offline");
     CopySource source{leader, leader_epoch, base_of(key)};
     if (is_offline_mark(store_.mark_of(key).faulty_from) && !has_known_damage(store_, logs_, key)) {
         // It has confirmed nothing in this epoch, so the base is enough. That can take minutes, but continues where it stopped.

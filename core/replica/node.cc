@@ -425,15 +425,17 @@ bool ReplicaNode::reaches_all_peers() const {
 }
 
 std::string ReplicaNode::why_not_ready(const KnownLeader& known) const {
+    if (is_serving()) return leader()->find_weak_node();
     if (needs_repair()) return "this node has replicas that are catching up or need repair";
-    if (is_serving()) return leader()->find_weak_follower();
+    if (options_.disk && options_.disk().is_full) return "this node has a full disk";
     const MonoTime now = env_.clock.now();
     if (!follower_.follows(known.leader_epoch) || follower_.lag().is_behind(now) ||
         (!known.is_fully_replicated && !follower_.lag().is_known(now)))
         return "this node is catching up";
     if (!reaches_all_peers()) return "this node is not connected to every other node";
     if (!known.is_fully_replicated.value_or(true))
-        return "the leader reports that a node is catching up, needs repair or does not answer";
+        return "the leader reports that a node is catching up, has a bad disk, needs repair or "
+               "does not answer";
     return {};
 }
 

@@ -64,8 +64,9 @@ void fold_into_offline_marks(std::vector<LogMark>& marks) {
 peer::CopyReport report_offline(const ReplicatedLog& log, const LogMark& mark) {
     OfflineMark offline = OfflineMark::decode(mark.faulty_from);
     offline.is_uncertain = offline.is_uncertain || mark.is_uncertain || log.is_uncertain();
+    // A replica of a log that is online has only been postponed, and is no more suspect than one without a mark.
     offline.is_verified =
-        log.availability() == Availability::VERIFIED && !log.faulty_from() && !log.is_uncertain();
+        log.availability() != Availability::OFFLINE && !log.faulty_from() && !log.is_uncertain();
     return {log.key(), log.end(), log.known_committed(), peer::CopyState::FAULTY_UNCERTAIN,
             log.is_closed() ? peer::NOT_OPENED : offline.encode()};
 }

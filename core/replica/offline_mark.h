@@ -16,7 +16,7 @@ struct OfflineMark {
     bool is_uncertain = false;
     // The node has lost its record of how far the log reached, so even readable files prove nothing.
     bool is_unknown = false;
-    // Only in messages: this process has read every record that the replica claims.
+    // Only in messages: the replica is not known to be corrupt, and if its log is offline, this process has read all of it.
     bool is_verified = false;
 
     Sequence encode() const;

@@ -89,6 +89,8 @@ class ReplicatedLog {
     virtual Availability availability() const { return Availability::ONLINE; }
     virtual void set_availability(Availability) {}
     bool is_offline() const { return availability() != Availability::ONLINE; }
+    // Of the records that it holds, roughly. 0 if it does not tell.
+    virtual std::uint64_t size_bytes() const { return 0; }
     // The last record of each segment but the newest.
     virtual std::vector<Sequence> segment_ends() const { return {}; }
     // It has been closed for seconds although its disk works, as with a broken directory.

@@ -171,9 +171,11 @@ class CompactedTableTest {
         MORTAR_TRY(cluster_.publish("bulk", BULK_BYTES));
         MORTAR_TRY(publish({DOOMED_KEY, "connects"}));
         BrokerNode& leader = *MORTAR_TRY(cluster_.await_healthy());
-        for (const auto& broker : cluster_.brokers()) {
-            if (broker.get() != &leader)
-                cluster_.break_link(leader, *broker, {.latency = {}, .bytes_per_ms = 400});
+        // All links are slow, so the leader has no reason to resign.
+        const auto& brokers = cluster_.brokers();
+        for (std::size_t i = 0; i < brokers.size(); ++i) {
+            for (std::size_t j = 0; j < i; ++j)
+                cluster_.break_link(*brokers[i], *brokers[j], {.latency = {}, .bytes_per_ms = 400});
         }
         MORTAR_TRY(call([this](Fiber& fiber) {
             const client::QueryContext context = table_.context();

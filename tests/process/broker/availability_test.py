@@ -60,7 +60,7 @@ class AvailabilityCase(unittest.TestCase):
         return process
 
     def write_backlog(self, mebibytes):
-        self.cli("topics", "create", "big", "--partitions", 2)
+        self.cli("topics", "create", "big", "--partitions", 48)
         lines = numbered_lines(0, mebibytes * 64)
         self.cli("produce", "big", given=lines)
         return lines
@@ -156,16 +156,19 @@ class Backlog(AvailabilityCase):
         behind, level = self.followers
         behind.kill()
         lines = self.write_backlog(48)
-        self.cli("produce", "small", given="before\n")
+        # More messages than any partition of the backlog, but far fewer bytes.
+        before = "before\n" * 150
+        self.cli("produce", "small", given=before)
+        self.assertEqual(self.cli("consume", "small", "--group", "g", "--count", 150), before)
         # The backlog would take over three minutes, which is longer than a command waits.
         self.cluster.shape_links(mbit_per_s=2, node=behind)
         behind.start()
         wait_until(lambda: behind.status().get("leader_id"), "the returning node to hear the leader")
         self.leader.kill()
         self.cli("produce", "small", given="after\n")
-        self.assertEqual(self.cli("consume", "small", "--group", "g", "--count", 2), "before\nafter\n")
+        self.assertEqual(self.cli("consume", "small", "--group", "g", "--count", 1), "after\n")
         self.assertIn("logs_behind", behind.log.read_text())
-        self.assertNotIn("log_caught_up", behind.log.read_text())
+        self.assertLess(behind.log.read_text().count("log_caught_up"), 48)
 
         # A second fault: it restarts in the middle, and so does the leader.
         for node in (behind, level):
@@ -177,7 +180,7 @@ class Backlog(AvailabilityCase):
         level.kill()
         self.leader.start()
         self.assertTrue(sorted(self.read_all("big").splitlines()) == lines.splitlines())
-        self.assertEqual(self.read_all("small"), "before\nafter\nagain\n")
+        self.assertEqual(self.read_all("small"), before + "after\nagain\n")
 
     def test_no_node_is_ready_until_a_returning_one_has_caught_up(self):
         behind, level = self.followers
@@ -187,7 +190,7 @@ class Backlog(AvailabilityCase):
         self.cluster.shape_links(mbit_per_s=2, node=behind)
         behind.start()
         reasons = {behind: "this node is catching up", self.leader: f"node {behind.number} is catching up",
-                   level: "the leader reports that a node is catching up, needs repair or does not answer"}
+                   level: "the leader reports that a node is catching up, has a bad disk, needs repair or does not answer"}
 
         def all_give_their_reasons():
             answers = {node: readiness(node) for node in reasons}
@@ -239,7 +242,7 @@ class SingleNode(unittest.TestCase):
         cluster = self.enterContext(LocalCluster(BIN, root / "cluster", 1, admin_requires_token=True)).start()
         self.assertEqual(readiness(cluster.nodes[0]), (200, ""))
         cluster.cli("leader", "transfer", code=4, says="the cluster has only one node")
-        token = json.loads(cluster.cli("tokens", "create", "app", "--produce", "*", "--json"))["token"]
+        token = json.loads(cluster.cli("tokens", "create", "app", "--publish", "*", "--json"))["token"]
         cluster.cli("leader", "transfer", token=token, code=4, says="transfer the leadership")
 
 

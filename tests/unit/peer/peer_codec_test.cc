@@ -106,6 +106,15 @@ TEST(PeerCodec, control_lane_byte_for_byte) {
                  "0000000000000004 00000005 00000006 02");
     expect_bytes(Probe{MonoTime{1}, as_byte_span("q")}, "0000000000000001 00000001 71");
     expect_bytes(ProbeReply{MonoTime{1}}, "0000000000000001");
+    expect_bytes(Install{LeaderEpoch(1),
+                         {},
+                         Sequence(2),
+                         {},
+                         {{}},
+                         std::vector<PartitionKey>(),
+                         std::vector<std::uint32_t>{9}},
+                 "0000000000000001 00000000000000000000000000000000 0000000000000002 00000000 "
+                 "00000001 00000000 0000000000000000 0000000000000000 00000000 00000001 00000009");
     expect_bytes(Release{LeaderEpoch(5), NodeId(2)}, "0000000000000005 0002");
     expect_bytes(PreVote{LeaderEpoch(6)}, "0000000000000006");
     expect_bytes(PreVoteReply{LeaderEpoch(6), true, false, LeaderEpoch(5)},

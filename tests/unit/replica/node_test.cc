@@ -68,7 +68,7 @@ class Cluster {
                 options.incarnation = env.rng.stream("incarnation").next();
                 options.new_cluster_id.fill(std::byte{1});
                 options.flow = cluster.flow;
-                options.disk = [] { return peer::DiskReport{}; };
+                options.disk = [this] { return disk; };
                 peer::PeerLinksOptions link_options;
                 link_options.key.fill(std::byte{7});
                 link_options.identity.node_id = NodeId(node_id);
@@ -142,6 +142,7 @@ class Cluster {
         std::uint16_t node_id;
         SimNode& sim;
         MemoryLogs logs;
+        peer::DiskReport disk;
         std::vector<std::unique_ptr<MemoryLog>> retired;  // their fibers still run
         std::unique_ptr<PromiseStore> store;
         std::unique_ptr<peer::PeerLinks> links;
@@ -661,6 +662,42 @@ TEST(Backlog, loses_nothing_if_the_new_leader_dies_too) {
     EXPECT_EQ(cluster.leader()->log().records.size(), 120u);
     EXPECT_TRUE(
         cluster.run_until([&] { return cluster[2].log().records.size() == 120; }, seconds(15)));
+}
+
+// No replica is corrupt, so nothing needs to be read before the log is served.
+TEST(Backlog, on_both_followers_takes_no_log_offline_when_the_leader_dies) {
+    Cluster cluster;
+    cluster.flow.fetch_bytes = 1'000;
+    cluster.flow.catch_up_bytes_per_second = 10'000;
+    start_with_records(cluster);
+    cluster[1].kill(false);
+    cluster[2].kill(false);
+    for (int i = 0; i < 100; ++i)
+        cluster[0].log().append(*cluster[0].office_epoch, std::string(1'000, 'x'));
+    cluster.world.run_for(seconds(5));
+    for (const std::size_t i : {1u, 2u}) {
+        cluster[i].sim.restart();
+        cluster[i].start(3);
+        ASSERT_TRUE(cluster.run_until(
+            [&] { return cluster[i].store && !cluster[i].store->marks().empty(); }, seconds(5)));
+    }
+    cluster.world.run_for(milliseconds(500));
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    cluster[0].kill(false);
+    ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(5)));
+    EXPECT_EQ(cluster.lines.find("partition_offline"), std::string::npos) << cluster.lines;
+    cluster.expect_all_kept(cluster.leader()->log());
+}
+
+TEST(Readiness, fails_on_all_nodes_while_one_disk_is_full) {
+    Cluster cluster;
+    start_with_records(cluster);
+    for (const bool is_full : {false, true, false}) {
+        cluster[2].disk.is_full = is_full;
+        cluster.world.run_for(seconds(1));
+        for (auto& node : cluster.nodes)
+            EXPECT_EQ(node->replica->status().not_ready.empty(), !is_full);
+    }
 }
 
 TEST(LapsedLease, ends_the_term_and_keeps_the_errors_of_a_leader_without_followers) {

@@ -12,8 +12,8 @@ namespace mortar {
 namespace {
 
 constexpr std::size_t BACKUP_PIECE_BYTES = std::size_t{1} << 20;
-// Makes a backup flow at about half the rate of publishers who saturate the node.
-constexpr std::uint64_t BACKUP_COST_FACTOR = 8;
+// A backup that is held back then flows at about the rate of the publishers.
+constexpr std::uint64_t BACKUP_COST_FACTOR = 4;
 
 // The deduplication state before the first record. If it does not fit in a frame, each producer keeps its newest runs.
 // It is never packed, because the backup may have begun before the storage format was raised.

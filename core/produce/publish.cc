@@ -106,7 +106,7 @@ void Publisher::append_alone(Partition& partition, const PublishRequest& request
     const std::uint32_t bytes = request.plain_bytes(extensions);
     if (term_.pace != nullptr) term_.pace->on_appended(bytes);
     const MonoTime now = env_.clock.recent();
-    backlog_pace_.on_published(now, bytes, waiters_.count());
+    backlog_pace_.on_published(now, bytes);
     wait_for_commit(partition, {std::move(completion), *sequence, now, NEVER, bytes});
 }
 
@@ -161,7 +161,7 @@ void Publisher::on_committed(Partition& partition) {
     if (since == NEVER) return;
     progress_at_ = now;
     commit_times_.add(now - since);
-    if (!has_pending()) backlog_pace_.on_idle(now);
+    backlog_pace_.on_committed(now, now - since);
     turns_.on_room();
 }
 

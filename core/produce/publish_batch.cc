@@ -48,7 +48,7 @@ void Publisher::publish(const BatchRequest& batch, PublishCompletion&& completio
         return publish_duplicate(partition, verdict.last, deadline, std::move(completion));
     const Result<Appended> appended = append(partition, batch, verdict);
     if (!appended.ok()) return completion.complete(appended.error());
-    backlog_pace_.on_published(now, appended->bytes, waiters_.count(), batch.count());
+    backlog_pace_.on_published(now, appended->bytes, batch.count());
     wait_for_commit(partition,
                     {std::move(completion), appended->sequence, now, deadline, appended->bytes});
 }

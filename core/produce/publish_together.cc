@@ -34,8 +34,7 @@ void Publisher::seal(OpenBatch& batch) {
         for (CommitWaiters::Waiter& waiter : batch.waiters)
             waiter.since = now;
         wait_for_commit(*batch.partition, batch.waiters);
-        backlog_pace_.on_published(now, batch.value_bytes, waiters_.count() - 1,
-                                   batch.messages.size());
+        backlog_pace_.on_published(now, batch.value_bytes, batch.messages.size());
     } else {
         for (CommitWaiters::Waiter& waiter : batch.waiters)
             waiter.completion.complete(last.error());

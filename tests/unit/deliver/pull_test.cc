@@ -46,7 +46,7 @@ TEST(Delivery, a_complete_pull_ends_at_once_and_the_next_one_pays_for_its_backlo
     bench.publish(std::string(1U << 20, 'v'));
     bench.publish_many(BacklogPace::BACKLOG_COUNT_MIN + 10);
     Reader client(bench, "g");
-    pace.on_published(bench.node().clock().now(), 1, BacklogPace::BUSY_PUB_COUNT);
+    pace.on_published(bench.node().clock().now(), BacklogPace::COST_PER_SECOND_MIN / 20);
     bench.run_for(BacklogPace::WINDOW);
     // A MiB costs 16 ms at the lowest rate.
     EXPECT_EQ(client.pull(client.pull_of(1), milliseconds(5)).size(), 1U);

@@ -97,8 +97,8 @@ void FetchEncoder::restart(FetchOutput& output, Sequence from) {
 }
 
 std::size_t FetchEncoder::room_for(const FetchOutput& output) const {
-    const std::size_t total = std::min(
-        client_bytes_max_, call_.memory.is_full() ? OutboxBudget::SHARE_BYTES : FETCH_BYTES_MAX);
+    const std::size_t total =
+        std::min(client_bytes_max_, is_memory_full() ? OutboxBudget::SHARE_BYTES : FETCH_BYTES_MAX);
     return std::min(total - std::min(total, bytes_),
                     output.bytes_max - std::min(output.bytes_max, output.bytes));
 }
@@ -106,7 +106,7 @@ std::size_t FetchEncoder::room_for(const FetchOutput& output) const {
 std::size_t FetchEncoder::pending_bytes_max(const FetchOutput& output) const {
     if (item_count_ > 0) return room_for(output);
     // The first may exceed the limits, so that the client makes progress.
-    return call_.memory.is_full() ? OutboxBudget::SHARE_BYTES : SIZE_MAX;
+    return is_memory_full() ? OutboxBudget::SHARE_BYTES : SIZE_MAX;
 }
 
 bool FetchEncoder::is_sent_as_stored(const FetchOutput& output, const Record& record,
@@ -117,8 +117,7 @@ bool FetchEncoder::is_sent_as_stored(const FetchOutput& output, const Record& re
         return false;
     if (batch.count == 1) return true;
     const std::size_t bytes = BATCH_PREFIX_BYTES + record.value.size();
-    if (bytes > OutboxBudget::SHARE_BYTES && item_count_ == 0 && call_.memory.is_full())
-        return false;
+    if (bytes > OutboxBudget::SHARE_BYTES && item_count_ == 0 && is_memory_full()) return false;
     // Kafka would send a larger one too, but a client may refuse a response that is far above its limits.
     return bytes <= std::min(output.bytes_max, client_bytes_max_);
 }
@@ -140,7 +139,7 @@ Result<void> FetchEncoder::add_records(FetchOutput& output, HeldRecords& held) {
     std::span<const Record> records = held.from(output.next);
     while (records.back().sequence > end_)
         records = records.first(records.size() - 1);
-    HeldRecords* lender = held.is_worth_lending() && !call_.memory.is_full() ? &held : nullptr;
+    HeldRecords* lender = held.is_worth_lending() && !is_memory_full() ? &held : nullptr;
     if (lender == nullptr || records.front().kind != RecordKind::KAFKA_BATCH)
         pending_.reserve(std::min(estimate_encoded_bytes(records), room_for(output)));
     while (!records.empty() && !output.is_full) {
@@ -218,7 +217,7 @@ Result<void> FetchEncoder::add_oversized(Term& term, FetchOutput& output) {
     if (item_count_ > 0) return {};
     const ReadAhead::Records held =
         MORTAR_TRY(call_.read_ahead.read(call_.fiber, term, output.key, output.next, 1));
-    if (call_.memory.is_full() || held->pass() != output.pass) return {};
+    if (is_memory_full() || held->pass() != output.pass) return {};
     Record record = held->from(output.next).front();
     const BatchView batch = MORTAR_TRY(view_batch(record.value));
     ByteVector repacked;

@@ -47,6 +47,8 @@ class FetchEncoder {
     // Empties the output, which continues at `from`.
     void restart(FetchOutput& output, Sequence from);
 
+    // From now on the outboxes count as full when they hold so much.
+    void limit_outboxes(std::size_t bytes_max) { outbox_bytes_max_ = bytes_max; }
     std::size_t room_for(const FetchOutput& output) const;
     std::size_t bytes() const { return bytes_; }
     // Of records that were read and did not fit, or were aborted and left out.
@@ -55,6 +57,9 @@ class FetchEncoder {
     std::uint64_t item_count() const { return item_count_; }
 
   private:
+    bool is_memory_full() const {
+        return call_.memory.is_full() || call_.memory.used_bytes() >= outbox_bytes_max_;
+    }
     bool is_sent_as_stored(const FetchOutput& output, const Record& record,
                            const BatchView& batch) const;
     bool is_legible(const BatchView& batch) const;
@@ -87,6 +92,7 @@ class FetchEncoder {
     Call& call_;
     std::size_t client_bytes_max_;
     bool is_read_committed_;
+    std::size_t outbox_bytes_max_ = SIZE_MAX;
     std::size_t bytes_ = 0;
     std::size_t dropped_bytes_ = 0;
     std::size_t charged_bytes_ = 0;

@@ -7,6 +7,7 @@
 #include "core/base/ids.h"
 #include "core/fiber/quota.h"
 #include "core/kafka/messages/records.h"
+#include "core/kafka/tail_follower.h"
 
 namespace mortar::kafka {
 
@@ -47,6 +48,7 @@ class FetchSession {
     // The first partition for which the broker's limit left no room in the last response, with or without a session.
     std::optional<PartitionKey> passed_over() const { return passed_over_; }
     void set_passed_over(std::optional<PartitionKey> key) { passed_over_ = key; }
+    TailFollower& follower() { return follower_; }
 
   private:
     void append(const std::vector<TopicOf<FetchRequest::Partition>>& topics);
@@ -59,6 +61,7 @@ class FetchSession {
     std::optional<Quota::Claim> memory_;
     std::vector<Entry> entries_;
     std::optional<PartitionKey> passed_over_;
+    TailFollower follower_;
     std::int32_t id_ = 0;  // 0: no session
     std::int32_t next_epoch_ = 0;
     bool has_topic_ids_ = false;

@@ -3,6 +3,7 @@
 
 #include "core/batch/compression.h"
 #include "core/fiber/quota.h"
+#include "core/kafka/backlog_turns.h"
 #include "core/kafka/controller.h"
 #include "core/kafka/fetch_session.h"
 #include "core/kafka/read_ahead.h"
@@ -48,6 +49,7 @@ struct Node : NodeParts {
     std::shared_ptr<Quota> rewritten_memory;
     FetchSessions fetch_sessions;
     ReadAheadBudget read_ahead;
+    BacklogTurns backlog_turns{env, config.memory_max_bytes};
     // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
     std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
     // Rises with each change of the tokens, users or ACLs.

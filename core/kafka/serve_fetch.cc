@@ -38,8 +38,7 @@ class Fetch {
         const MonoTime deadline = deadline_after(
             env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));
         while (term_.ok()) {
-            gather();
-            if (is_satisfied() || !wait_for_records(deadline)) break;
+            if (!gather() || is_satisfied() || !wait_for_records(deadline)) break;
         }
         if (resume_at_ > env_.clock.recent())
             (void)env_.scheduler.sleep_until(call_.fiber, resume_at_);
@@ -91,6 +90,7 @@ class Fetch {
         Code code = topic.code_of(wanted.index);
         if (code == Code::NONE) {
             term().retention.on_reader(key.topic_id, {&position, 1});
+            follower_.on_requested(key, position.sequence);
             code = check_epoch(call_.node, term(), wanted.leader_epoch);
         }
         sources_.push_back(
@@ -199,9 +199,24 @@ class Fetch {
                term().reader.pass_of(source.key, source.read_from) != source.pass;
     }
 
-    void gather() {
-        const std::size_t count = look();
-        if (count == 0) return;
+    // False if a backlog has not got its turn.
+    bool gather() {
+        std::size_t count = look();
+        BacklogTurns::Turn turn;
+        if (count > 0 && !follower_.is_at_tail(env_.clock.recent())) {
+            const TopicId topic_id =
+                std::ranges::find_if(sources_, &Source::has_more)->key.topic_id;
+            if (!turns_.wait(call_.fiber, topic_id, call_.memory, turn).ok()) return false;
+            encoder_.limit_outboxes(turns_.outbox_bytes_max());
+            count = look();
+        }
+        if (count > 0) read_sources(count);
+        if (!has_error() && std::ranges::none_of(sources_, &Source::is_behind))
+            follower_.on_end_reached(env_.clock.recent());
+        return true;
+    }
+
+    void read_sources(std::size_t count) {
         has_read_ = true;
         share_bytes_ = std::max(FETCH_BYTES_MAX / count, FETCH_STEP_BYTES);
         for (Source* source : order_) {
@@ -242,9 +257,10 @@ class Fetch {
 
     void report_fetched() {
         for (const Source& source : sources_) {
-            if (source.code == Code::NONE && source.next > source.requested)
-                term().coordinator.holds().on_fetched(source.key, source.requested,
-                                                      Sequence(source.next.value - 1));
+            if (source.code != Code::NONE || source.next <= source.requested) continue;
+            term().coordinator.holds().on_fetched(source.key, source.requested,
+                                                  Sequence(source.next.value - 1));
+            follower_.on_sent(source.key, source.next);
         }
     }
 
@@ -266,7 +282,8 @@ class Fetch {
                 std::ranges::count_if(sources_, [](const Source& each) { return each.bytes > 0; });
             count > 0)
             usual_bytes = encoder_.bytes() / static_cast<std::size_t>(count);
-        std::size_t left_bytes = clamped_bytes(request_.bytes_max);
+        // While fetches wait for their turns the disk has enough to do, and reading ahead would pass them.
+        std::size_t left_bytes = turns_.has_waiters() ? 0 : clamped_bytes(request_.bytes_max);
         for (const Source* source : order_) {
             if (!source->is_behind() || left_bytes == 0) {
                 call_.read_ahead.forget(source->key);
@@ -333,6 +350,8 @@ class Fetch {
     Env& env_;
     Result<std::shared_ptr<Term>> term_;
     FetchEncoder encoder_;
+    BacklogTurns& turns_ = call_.node.backlog_turns;
+    TailFollower& follower_ = call_.fetch_session.follower();
     std::span<const FetchSession::Entry> entries_ = call_.fetch_session.entries();
     std::vector<Source> sources_;  // one for each entry
     std::vector<Source*> order_;   // in which they are served

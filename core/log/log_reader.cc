@@ -64,6 +64,7 @@ Result<Batch> LogReader::read_as(Fiber& fiber, Sequence from, Sequence through,
         }
         // Replication reads bytes. It has one reader for each peer, and must not queue behind consumers.
         if (std::is_same_v<Batch, RecordBatch> && !disk_read.has_value()) {
+            const Mutex::Guard first = MORTAR_TRY(disk_queue_.lock(fiber));
             MORTAR_TRY(disk_read.emplace(disk_reads_, 1).wait(fiber));
             continue;
         }

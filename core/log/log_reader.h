@@ -1,11 +1,12 @@
 // LogReader reads a log's records, from memory or the segments, while the log is appended to, trimmed and truncated.
 // It tells what those do to a file from corruption, which it reports to LogStatus.
 // Errors:   as the functions of PartitionLog with the same names.
-// Suspends: what takes Fiber&. It takes no lock, so it looks at the segment list again after each suspension.
+// Suspends: what takes Fiber&. It does not lock the log, so it looks at the segment list again after each suspension.
 #pragma once
 
 #include <memory>
 
+#include "core/fiber/mutex.h"
 #include "core/fiber/quota.h"
 #include "core/log/log_appender.h"
 #include "core/log/log_start.h"
@@ -52,6 +53,8 @@ class LogReader {
     SegmentList& segments_;
     LogAppender& appender_;
     std::shared_ptr<Quota> disk_reads_;
+    // Only its holder waits for disk_reads_, so logs take turns however many readers each has.
+    Mutex disk_queue_;
     bool was_read_again_ = false;  // the first corrupt record, in vain
 };
 

@@ -220,8 +220,10 @@ Result<Sequence> StepQueue::last_replaced_chunk(Fiber& fiber, PartitionKey sourc
 // A backup copies the logs as they were when it began, so the trims of a switch wait for its end.
 Result<void> StepQueue::propose(Fiber& fiber) {
     while (true) {
-        const Result<MutationId> proposed =
-            parts_.metadata.propose(fiber, [this](const Catalog& catalog) -> Result<MutationBody> {
+        // Its steps are checked against the committed state of many topics.
+        const auto conflicts = [](const Catalog&) { return true; };
+        const Result<MutationId> proposed = parts_.metadata.propose_after(
+            fiber, conflicts, [this](const Catalog& catalog) -> Result<MutationBody> {
                 if (!catalog.running_backups().empty()) return make_error(ErrorCode::BACKPRESSURE);
                 return make_mutation();
             });

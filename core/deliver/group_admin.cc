@@ -53,10 +53,20 @@ Result<wire::SeekResult> GroupAdmin::seek(Fiber& fiber, const wire::Seek& reques
     MORTAR_TRY(prepare(fiber, request.group));
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
     wire::SeekResult result;
-    const MutationId mutation_id = MORTAR_TRY(metadata_.propose(fiber, [&](const Catalog& catalog) {
-        result.is_created = catalog.find_group(request.group) == nullptr;
-        return plan(request);
-    }));
+    const auto conflicts = [&](const Catalog& projected) {
+        const ConsumerGroup* now = metadata_.catalog().find_group(request.group);
+        const ConsumerGroup* then = projected.find_group(request.group);
+        if (now != nullptr && then != nullptr && *now != *then) return true;
+        if ((now == nullptr) != (then == nullptr)) return true;
+        const Topic* topic = metadata_.catalog().find_topic(request.topic_id);
+        const Topic* changed = projected.find_topic(request.topic_id);
+        return topic == nullptr || changed == nullptr || *topic != *changed;
+    };
+    const MutationId mutation_id =
+        MORTAR_TRY(metadata_.propose_after(fiber, conflicts, [&](const Catalog& catalog) {
+            result.is_created = catalog.find_group(request.group) == nullptr;
+            return plan(request);
+        }));
     MORTAR_SOMETIMES(!result.is_created, "seek: a group is moved");
     // It is committed, so no error from here on may say that nothing was done.
     const Result<const ConsumerGroup*> group = open(request.group);

@@ -23,6 +23,7 @@
 
 #include "core/env/env.h"
 #include "core/fiber/group.h"
+#include "core/fiber/mutex.h"
 #include "core/group/member.h"
 #include "core/meta/metadata_log.h"
 
@@ -124,6 +125,8 @@ class GroupCoordinator {
         std::map<PartitionIndex, OwnershipEpoch> released;
         std::shared_ptr<JoinBatch> open_batch;  // waits for the metadata log, and takes more SUBs
         std::set<MemberId> arriving;            // committed in a batch; their SUBs have yet to run
+        // Held from a proposal to its commit, because the next change is made from the fields above, which follow the commit.
+        Mutex turn;
         bool is_removed = false;
         bool is_change_queued = false;  // or under way
         std::size_t joining_count = 0;  // MemberJoined proposed
@@ -159,10 +162,10 @@ class GroupCoordinator {
     // join.cc
     std::size_t members_max() const;
     Error group_is_full() const;
-    Result<std::size_t> free_places(const LiveGroup& group) const;
+    Result<std::size_t> free_places(const LiveGroup& group, const Catalog& catalog) const;
     Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group,
                                  MonoTime proposed_by);
-    Result<MemberId> join_alone(Fiber& fiber, const LiveGroup& group, MonoTime proposed_by);
+    Result<MemberId> join_alone(Fiber& fiber, LiveGroup& group, MonoTime proposed_by);
     Result<MemberId> join_together(Fiber& fiber, LiveGroup& group);
     void commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch);
 
@@ -173,7 +176,7 @@ class GroupCoordinator {
                             const Ownership& ownership);
     static Result<MutationBody> make_join(const LiveGroup& group, const Catalog& catalog);
     static Result<MutationBody> next_change(const LiveGroup& group, const Catalog& catalog);
-    Result<MutationId> propose(Fiber& fiber, GroupId group_id,
+    Result<MutationId> propose(Fiber& fiber, LiveGroup& group,
                                std::function<Result<MutationBody>(const Catalog&)> make);
     // What the catalog lacks of this group's truth is committed soon.
     void queue_change(const std::shared_ptr<LiveGroup>& group);

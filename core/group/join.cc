@@ -1,5 +1,5 @@
 // How a SUB becomes a member in the catalog, and the limit on members.
-// The metadata log commits one mutation of a group at a time, which is too slow for a thousand SUBs after a failover. In a large group,
+// A group has one mutation in flight at a time, which is too slow for a thousand SUBs after a failover. In a large group,
 // the SUBs that arrive while one waits for the log therefore share its mutation.
 #include <algorithm>
 #include <string>
@@ -35,8 +35,9 @@ Error GroupCoordinator::group_is_full() const {
 }
 
 // Members that have ended count until their leave is committed.
-Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group) const {
-    const ConsumerGroup* state = metadata_.catalog().find_group(group.group_id);
+Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group,
+                                                  const Catalog& catalog) const {
+    const ConsumerGroup* state = catalog.find_group(group.group_id);
     if (state == nullptr)
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the group was deleted meanwhile");
     if (state->members.size() >= members_max()) return group_is_full();
@@ -69,10 +70,10 @@ Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
     return group_is_full();
 }
 
-Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& group,
+Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, LiveGroup& group,
                                               MonoTime proposed_by) {
     const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
-        MORTAR_TRY(free_places(group));
+        MORTAR_TRY(free_places(group, catalog));
         // A member that nobody awaits costs a second mutation, and its SUB queues again.
         const Duration queueing = metadata_.is_all_applied() ? Duration() : PIPELINE_DELAY_MAX;
         if (env_.clock.now() + queueing > proposed_by) {
@@ -81,7 +82,7 @@ Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, const LiveGroup& gro
         }
         return make_join(group, catalog);
     };
-    return joined_member_id(MORTAR_TRY(propose(fiber, group.group_id, make)), 0);
+    return joined_member_id(MORTAR_TRY(propose(fiber, group, make)), 0);
 }
 
 Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group) {
@@ -95,6 +96,9 @@ Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group)
     const Result<MutationId>& outcome = *batch->outcome;
     if (outcome.is(ErrorCode::CANCELLED) && index > 0)
         return make_error(ErrorCode::MUTATION_FENCED, "outcome unknown: the node is stopping");
+    if (outcome.is(ErrorCode::AUTH_FAILED) && index > 0)
+        return make_error(ErrorCode::METADATA_READ_ONLY,
+                          "the SUB that proposed this join was refused: retry");
     if (!outcome.ok()) return outcome.error();
     if (index >= batch->admitted_count) return group_is_full();
     const MemberId member_id = joined_member_id(*outcome, index);
@@ -104,9 +108,9 @@ Result<MemberId> GroupCoordinator::join_together(Fiber& fiber, LiveGroup& group)
 
 void GroupCoordinator::commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch) {
     Result<MutationId> outcome =
-        propose(fiber, group.group_id, [&](const Catalog& catalog) -> Result<MutationBody> {
+        propose(fiber, group, [&](const Catalog& catalog) -> Result<MutationBody> {
             group.open_batch = nullptr;
-            const std::size_t free_count = MORTAR_TRY(free_places(group));
+            const std::size_t free_count = MORTAR_TRY(free_places(group, catalog));
             batch.admitted_count = std::min(batch.count, free_count);
             if (batch.admitted_count == 1) return make_join(group, catalog);
             return MutationBody(

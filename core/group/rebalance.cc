@@ -16,6 +16,8 @@ namespace {
 
 // Stands for the member whose id its own mutation will give: the highest, as that will be.
 constexpr MemberId JOINING{std::numeric_limits<std::uint64_t>::max()};
+// The change before it may wait for its place in the metadata log, and then for its commit.
+constexpr Duration GROUP_TURN_WAIT_MAX = METADATA_COMMIT_TIMEOUT * 2;
 
 std::vector<MemberId> targets_of(const ConsumerGroup& state) {
     std::vector<MemberId> targets;
@@ -98,9 +100,15 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
 }
 
 Result<MutationId> GroupCoordinator::propose(
-    Fiber& fiber, GroupId group_id, std::function<Result<MutationBody>(const Catalog&)> make) {
+    Fiber& fiber, LiveGroup& group, std::function<Result<MutationBody>(const Catalog&)> make) {
     if (observer_ != nullptr) observer_->on_proposal_started();
-    Result<MutationId> committed = metadata_.propose_for_group(fiber, group_id, std::move(make));
+    const Result<Mutex::Guard> turn =
+        group.turn.lock(fiber, deadline_after(env_.clock, GROUP_TURN_WAIT_MAX));
+    Result<MutationId> committed =
+        turn.ok() ? metadata_.propose(fiber, std::move(make)) : turn.error();
+    if (turn.is(ErrorCode::TIMED_OUT))
+        committed = make_error(ErrorCode::METADATA_READ_ONLY,
+                               "an earlier change of the group is not done: retry");
     if (observer_ != nullptr)
         observer_->on_proposal_ended(!committed.ok() && !committed.is(ErrorCode::NOT_FOUND));
     return committed;
@@ -127,9 +135,8 @@ void GroupCoordinator::run_changes(Fiber& fiber) {
         const std::shared_ptr<LiveGroup> group = std::move(to_change_.front());
         to_change_.pop_front();
         ++changing_count_;
-        const Result<MutationId> committed =
-            propose(fiber, group->group_id,
-                    [&](const Catalog& catalog) { return next_change(*group, catalog); });
+        const Result<MutationId> committed = propose(
+            fiber, *group, [&](const Catalog& catalog) { return next_change(*group, catalog); });
         if (stopping_ || committed.is(ErrorCode::CANCELLED)) return;
         const bool has_failed = !committed.ok() && !committed.is(ErrorCode::NOT_FOUND);
         if (has_failed) {

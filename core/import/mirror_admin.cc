@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/meta/topic_comparison.h"
 #include "core/retention/retention_service.h"
 #include "core/service/setting_changes.h"
 #include "core/service/setting_definitions.h"
@@ -101,7 +102,7 @@ Result<void> MirrorAdmin::declare(Fiber& fiber, const wire::DeclareMirror& reque
     MORTAR_TRY(check_mirror_text("source", request.source));
     if (request.partition_count == 0)
         return make_error(ErrorCode::INVALID_TOPIC, "a mirror has at least one partition");
-    MORTAR_TRY(commit(fiber, [&] { return declaration(request); }));
+    MORTAR_TRY(commit(fiber, request.topic, [&] { return declaration(request); }));
     const Topic* topic = metadata_.catalog().find_topic(request.topic);
     if (topic == nullptr || topic->partition_count >= request.partition_count) return {};
     return topics_.grow(fiber, {topic->topic_id, request.partition_count});
@@ -141,7 +142,7 @@ Result<void> MirrorAdmin::trim(Fiber& fiber, const wire::TrimMirror& request) {
 
 Result<void> MirrorAdmin::stop(Fiber& fiber, const wire::StopMirror& request) {
     MORTAR_TRY(check_mirror_text("fault", request.fault));
-    return commit(fiber, [&]() -> Result<MutationBody> {
+    return commit(fiber, request.topic_id, [&]() -> Result<MutationBody> {
         TopicSettings settings = MORTAR_TRY(find_mirror(request.topic_id))->settings;
         if (!settings.emplace(SETTING_MIRROR_FAULT, request.fault).second)
             return nothing_to_change();
@@ -154,14 +155,14 @@ Result<void> MirrorAdmin::promote(Fiber& fiber, const wire::PromoteMirror& reque
     const std::vector<PartitionIndex> all = MORTAR_TRY(view_.all_partitions(request.topic_id));
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, all));
     const auto fence = promoting_.insert(request.topic_id);
-    Result<void> promoted = commit(fiber, [&] { return promotion(request); });
+    Result<void> promoted = commit(fiber, request.topic_id, [&] { return promotion(request); });
     promoting_.erase(fence);
     if (!promoted.ok()) {
         undecided_.insert(request.topic_id);
         return promoted;
     }
     // Until a repeated request gets this far, the records are only kept longer.
-    Result<void> aged = commit(fiber, [&] { return first_ages(request); });
+    Result<void> aged = commit(fiber, request.topic_id, [&] { return first_ages(request); });
     retention_.on_policy_changed(request.topic_id);
     return aged;
 }
@@ -229,9 +230,13 @@ Result<const Topic*> MirrorAdmin::find_mirror(TopicId topic_id) const {
     return make_error(ErrorCode::TOPIC_EXISTS_MISMATCH, "the topic exists, and is not a mirror");
 }
 
-Result<void> MirrorAdmin::commit(Fiber& fiber, const std::function<Result<MutationBody>()>& make) {
+Result<void> MirrorAdmin::commit(Fiber& fiber, const auto& topic,
+                                 const std::function<Result<MutationBody>()>& make) {
+    const auto conflicts = [&](const Catalog& projected) {
+        return differ_in_topic(metadata_.catalog(), projected, topic);
+    };
     const Result<MutationId> committed =
-        metadata_.propose(fiber, [&make](const Catalog&) { return make(); });
+        metadata_.propose_after(fiber, conflicts, [&make](const Catalog&) { return make(); });
     if (committed.ok() || committed.is(ErrorCode::ALREADY_EXISTS)) return {};
     return committed.error();
 }

@@ -35,7 +35,9 @@ class MirrorAdmin {
     Result<MutationBody> promotion(const wire::PromoteMirror& request) const;
     Result<MutationBody> first_ages(const wire::PromoteMirror& request) const;
     // ALREADY_EXISTS from `make` means that nothing is to be done.
-    Result<void> commit(Fiber& fiber, const std::function<Result<MutationBody>()>& make);
+    // It reads the committed state of `topic`, which is a name or an id.
+    Result<void> commit(Fiber& fiber, const auto& topic,
+                        const std::function<Result<MutationBody>()>& make);
 
     const Clock& clock_;
     MetadataLog& metadata_;

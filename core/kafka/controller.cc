@@ -13,6 +13,13 @@ constexpr Duration CATCH_UP_TIMEOUT = seconds(1);
 constexpr Duration CHANGE_TIMEOUT_MIN = seconds(5);
 constexpr Duration CHANGE_TIMEOUT_MAX = seconds(60);
 constexpr std::size_t SERVED_CALL_COUNT_MAX = 256;
+// Both followers together leave the leader room for other calls.
+constexpr std::uint64_t FORWARDED_CHANGE_COUNT_MAX = 112;
+constexpr Duration BUSY_LEADER_PAUSE = milliseconds(20);
+
+Error leader_busy() {
+    return make_error(ErrorCode::BACKPRESSURE, "the leader is busy: retry");
+}
 
 Error leader_silent() {
     return make_error(ErrorCode::QUORUM_LOST, "the leader has not responded: retry");
@@ -57,6 +64,7 @@ Controller::Controller(const NodeParts& node, const Config& config, const Terms&
       terms_(terms),
       brokers_(brokers),
       next_call_id_(node.env.rng.stream("kafka.calls").next()),
+      forwarded_changes_(std::make_shared<Quota>(FORWARDED_CHANGE_COUNT_MAX)),
       serving_(node.env.scheduler) {
     brokers_.set_on_call(std::bind_front(&Controller::on_call, this));
 }
@@ -86,10 +94,20 @@ Result<void> Controller::create_topic(Fiber& fiber, const Requester& requester,
 // It does not wait for this node's catalog, because the client's next request catches up first.
 Result<CallOutcome> Controller::change(Fiber& fiber, const Requester& requester,
                                        const ControllerCall& call, Duration timeout) {
-    // Only this node knows its file tokens, and a leader of an older release checks nobody.
-    MORTAR_TRY(check_authorization(node_.metadata, fiber));
-    return run(fiber, leader_or_self(), call,
-               std::clamp(timeout, CHANGE_TIMEOUT_MIN, CHANGE_TIMEOUT_MAX), requester);
+    const Clock& clock = node_.env.clock;
+    timeout = std::clamp(timeout, CHANGE_TIMEOUT_MIN, CHANGE_TIMEOUT_MAX);
+    const MonoTime deadline = deadline_after(clock, timeout);
+    Quota::Claim place(leader_or_self() == self_ ? nullptr : forwarded_changes_, 1);
+    if (!place.wait(fiber, deadline).ok()) return leader_busy();
+    while (true) {
+        // Only this node knows its file tokens, and a leader of an older release checks nobody.
+        MORTAR_TRY(check_authorization(node_.metadata, fiber));
+        Result<CallOutcome> outcome = run(fiber, leader_or_self(), call, timeout, requester);
+        // A busy leader has not started the change.
+        if (!outcome.is(ErrorCode::BACKPRESSURE) || clock.now() >= deadline) return outcome;
+        MORTAR_TRY(
+            node_.env.scheduler.sleep_until(fiber, deadline_after(clock, BUSY_LEADER_PAUSE)));
+    }
 }
 
 Result<MutationId> Controller::log_end_of(Fiber& fiber, NodeId node) {
@@ -108,7 +126,7 @@ Result<CallOutcome> Controller::run(Fiber& fiber, NodeId node, const ControllerC
     if (*version < peer_version_of(call))
         return make_error(ErrorCode::STALE_LEADER_EPOCH, "the leader runs an older release");
     const std::uint64_t call_id = next_call_id_++;
-    if (!brokers_.send_call(node, encode_call(call_id, call, requester))) return leader_silent();
+    if (!brokers_.send_call(node, encode_call(call_id, call, requester))) return leader_busy();
     Result<CallOutcome> outcome = await_outcome(fiber, node, call_id, timeout);
     calls_.erase(call_id);
     return outcome;
@@ -165,7 +183,7 @@ Result<void> Controller::on_call(NodeId from, ByteSpan bytes) {
         (void)brokers_.send_call(from, encode_outcome(id, outcome));
     };
     if (serving_.size() >= SERVED_CALL_COUNT_MAX || !node_.env.scheduler.has_room(1)) {
-        respond(make_error(ErrorCode::BACKPRESSURE, "the leader is busy: retry"));
+        respond(leader_busy());
         return {};
     }
     serving_.spawn("kafka.call", [this, respond, call = std::move(*message.call),

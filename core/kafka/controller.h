@@ -6,6 +6,7 @@
 // Suspends: what takes Fiber&.
 #pragma once
 
+#include "core/fiber/quota.h"
 #include "core/kafka/brokers.h"
 #include "core/kafka/controller_calls.h"
 #include "core/kafka/term.h"
@@ -51,6 +52,7 @@ class Controller {
     std::uint64_t
         next_call_id_;  // starts at random, so that a response to an earlier process matches nothing
     std::map<std::uint64_t, Ticket<Result<CallOutcome>>> calls_;
+    std::shared_ptr<Quota> forwarded_changes_;
     Event catalog_changed_;
     Group serving_;
 };

@@ -3,6 +3,7 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
+#include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/operations.h"
@@ -85,6 +86,7 @@ std::vector<TopicSummary> named_topics(Call& call,
     topics.reserve(wanted.size());
     std::set<std::string_view> seen;
     std::set<Uuid> seen_ids;
+    std::vector<std::size_t> to_create;
     for (const MetadataRequest::Topic& each : wanted) {
         if (is_by_id(call, each)) {
             if (seen_ids.insert(each.id).second) topics.push_back(topic_by_id(call, each.id));
@@ -96,16 +98,24 @@ std::vector<TopicSummary> named_topics(Call& call,
         if (found.native_name.empty())
             found.code = each.name ? Code::INVALID_TOPIC_EXCEPTION : Code::INVALID_REQUEST;
         if (found.code == Code::UNKNOWN_TOPIC_OR_PARTITION) {
-            if (!is_current || clock.now() >= deadline) {
+            if (!is_current) {
                 found.code = Code::LEADER_NOT_AVAILABLE;
             } else if (may_create && !call.require(Right::CREATE, found.native_name)) {
                 found.code = Code::TOPIC_AUTHORIZATION_FAILED;
             } else if (may_create) {
-                found = create_by_use(call, name, found.native_name);
+                to_create.push_back(topics.size());
             }
         }
         topics.push_back({std::string(name), found.uuid(), found});
     }
+    change_each(call, to_create.size(), [&](Call& own, std::size_t index) {
+        TopicSummary& topic = topics[to_create[index]];
+        topic.found = clock.now() < deadline
+                          ? create_by_use(own, *topic.name, topic.found.native_name)
+                          : FoundTopic{Code::LEADER_NOT_AVAILABLE};
+        topic.id = topic.found.uuid();
+        return topic.found.code == Code::NONE;
+    });
     return topics;
 }
 

@@ -1,4 +1,5 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Clients send them to any node.
+#include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
 
@@ -112,18 +113,19 @@ DescribeConfigsResponse serve(Call& call, const DescribeConfigsRequest& request)
 AlterConfigsResponse serve(Call& call, const AlterConfigsRequest& request) {
     const Status current = catch_up(call);
     AlterConfigsResponse response;
-    response.resources.reserve(request.resources.size());
+    response.resources.resize(request.resources.size());
     std::map<std::pair<ResourceType, std::string_view>, std::size_t> counts;
     for (const AlterConfigsRequest::Resource& resource : request.resources)
         ++counts[{resource.type, resource.name}];
-    for (const AlterConfigsRequest::Resource& resource : request.resources) {
+    change_each(call, request.resources.size(), [&](Call& own, std::size_t index) {
+        const AlterConfigsRequest::Resource& resource = request.resources[index];
         Status status = current;
         if (counts[{resource.type, resource.name}] > 1)
             status = {Code::INVALID_REQUEST, "the resource is named twice"};
-        if (status.ok()) status = alter_settings(call, request, resource);
-        response.resources.push_back({status, resource.type, std::string(resource.name)});
-        call.node.env.scheduler.yield_if_due(call.fiber);
-    }
+        if (status.ok()) status = alter_settings(own, request, resource);
+        response.resources[index] = {status, resource.type, std::string(resource.name)};
+        return status.ok() && !request.validate_only;
+    });
     return response;
 }
 

@@ -1,6 +1,8 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords: finding positions in a partition, and moving its beginning.
+#include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
+#include "core/kafka/topic_names.h"
 #include "core/read/time_search.h"
 
 namespace mortar::kafka {
@@ -143,21 +145,59 @@ Result<Position> find_end_of(Call& call, Term& term, PartitionKey key, std::int3
                     .leader_epoch = shown_epoch(call.node, end.leader_epoch)};
 }
 
-Result<Position> delete_before(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
+// The offset before which the partition's records may be deleted.
+Result<Position> check_deletion(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
     MORTAR_TRY(call.node.gate.check_change());
     const CleanupPolicy policy = MORTAR_TRY(term.view.find(key.topic_id))->cleanup;
     if (policy.compacts && !policy.deletes) return Position{Code::POLICY_VIOLATION};
     const std::int64_t end = offset_of(MORTAR_TRY(term.view.range_of(key)).last.next());
     if (offset == POSITION_LATEST) offset = end;
     if (offset < 0 || offset > end) return Position{Code::OFFSET_OUT_OF_RANGE};
+    return Position{Code::NONE, offset};
+}
+
+Result<void> purge_before(Call& call, Term& term, const FoundTopic& topic,
+                          const std::vector<Position>& positions) {
+    MORTAR_TRY(call.node.gate.check_change());
     // It also covers partitions that are added meanwhile.
     std::vector<Sequence> through(PARTITION_COUNT_MAX);
-    through[key.partition.value] = Sequence(static_cast<std::uint64_t>(offset));
-    MORTAR_TRY(term.serving.topics.purge(call.fiber, key.topic_id, false, through,
+    for (const Position& position : positions) {
+        if (position.code != Code::NONE) continue;
+        Sequence& last = through[topic.key(position.index).partition.value];
+        last = std::max(last, Sequence(static_cast<std::uint64_t>(position.offset)));
+    }
+    MORTAR_TRY(term.serving.topics.purge(call.fiber, topic.topic_id, false, through,
                                          PurgeKind::DELETE_RECORDS));
-    const std::int64_t start = offset_of(MORTAR_TRY(term.view.range_of(key)).first);
-    // A native group or a backup still needs some of them.
-    return Position{start < offset ? Code::POLICY_VIOLATION : Code::NONE, start};
+    return {};
+}
+
+// One mutation serves all checked positions of the topic. Each becomes its partition's new start, or an error.
+bool delete_records(Call& call, std::string_view name, TopicId checked_id,
+                    std::vector<Position>& positions) {
+    if (std::ranges::count(positions, Code::NONE, &Position::code) == 0) return false;
+    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    FoundTopic topic = call.find_topic(term, name, Right::DELETE);
+    if (topic.code == Code::NONE && topic.topic_id != checked_id)
+        topic.code = Code::UNKNOWN_TOPIC_OR_PARTITION;
+    const Result<void> purged =
+        topic.code == Code::NONE ? purge_before(call, **term, topic, positions) : Result<void>();
+    for (Position& position : positions) {
+        if (position.code != Code::NONE) continue;
+        Position result{topic.code};
+        if (topic.code == Code::NONE) {
+            const Result<TopicView::Range> range =
+                purged.ok() ? (*term)->view.range_of(topic.key(position.index)) : purged.error();
+            call.access.audit(TopicAction::PURGE, topic.native_name,
+                              range.ok() ? nullptr : &range.error());
+            result = range.ok() ? Position{Code::NONE, offset_of(range->first)}
+                                : Position{partition_code(range.error())};
+            // A native group or a backup still needs some of them.
+            if (range.ok() && result.offset < position.offset) result.code = Code::POLICY_VIOLATION;
+        }
+        result.index = position.index;
+        position = result;
+    }
+    return topic.code == Code::NONE && purged.ok();
 }
 
 template <class Wanted, class Resolve>
@@ -202,14 +242,20 @@ OffsetForLeaderEpochResponse serve(Call& call, const OffsetForLeaderEpochRequest
 }
 
 DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request) {
-    const auto resolve = [&call](Term& term, const FoundTopic& topic, const PartitionAt& at) {
-        Result<Position> start = delete_before(call, term, topic.key(at.index), at.position);
-        if (!start.ok() || start->offset >= 0)
-            call.access.audit(TopicAction::PURGE, topic.native_name,
-                              start.ok() ? nullptr : &start.error());
-        return start;
+    std::map<std::optional<std::string>, TopicId> checked_ids;
+    const auto check = [&](Term& term, const FoundTopic& topic, const PartitionAt& at) {
+        checked_ids.emplace(kafka_topic_name(topic.native_name), topic.topic_id);
+        Result<Position> end = check_deletion(call, term, topic.key(at.index), at.position);
+        if (!end.ok()) call.access.audit(TopicAction::PURGE, topic.native_name, &end.error());
+        return end;
     };
-    return {serve_positions(call, request.topics, Right::DELETE, resolve)};
+    std::vector<TopicResult<Position>> results =
+        serve_positions(call, request.topics, Right::DELETE, check);
+    change_each(call, results.size(), [&](Call& own, std::size_t index) {
+        TopicResult<Position>& topic = results[index];
+        return delete_records(own, topic.name, checked_ids[topic.name], topic.partitions);
+    });
+    return {std::move(results)};
 }
 
 }  // namespace mortar::kafka

@@ -1,5 +1,6 @@
 // CreateTopics, CreatePartitions and DeleteTopics. Any node validates them, and has the leader carry them out.
 #include "core/fiber/deadline.h"
+#include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/settings.h"
 #include "core/kafka/topic_names.h"
@@ -157,45 +158,51 @@ Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& t
     return deleted.ok() ? Status() : controller_status(deleted.error());
 }
 
-// Each change takes a commit. None starts after this, so that the client still learns which were made.
+// Even on very slow disks no change starts after this, so that the client still learns which were made.
 MonoTime last_start_of(const Clock& clock, std::int32_t timeout_ms) {
     if (timeout_ms <= 0) return NEVER;
     const Duration patience = std::max(milliseconds(timeout_ms), ADMIN_PATIENCE_MIN);
     return deadline_after(clock, patience - patience / 10);
 }
 
-// Visits each topic once, with an error if it must not be changed.
-template <class Item, class KeyOf, class Visit>
-void change_topics(Call& call, std::int32_t timeout_ms, const std::vector<Item>& items,
-                   const KeyOf& key_of, const Visit& visit) {
+// Returns a result for each distinct topic. `change` is given an error if the topic must not be changed, and says whether it was.
+template <class Outcome, class Item, class KeyOf, class Change>
+std::vector<Outcome> change_topics(Call& call, std::int32_t timeout_ms,
+                                   const std::vector<Item>& items, const KeyOf& key_of,
+                                   const Change& change) {
     const Clock& clock = call.node.env.clock;
     const MonoTime last_start = last_start_of(clock, timeout_ms);
     Status status = reach_leader(call);
     const Status repeated{Code::INVALID_REQUEST, "the topic is named twice"};
     std::map<std::decay_t<std::invoke_result_t<KeyOf, const Item&>>, std::size_t> counts;
-    for (const Item& item : items)
-        ++counts[std::invoke(key_of, item)];
+    std::vector<const Item*> distinct;
     for (const Item& item : items) {
-        const std::size_t count = std::exchange(counts[std::invoke(key_of, item)], 0);
+        if (++counts[std::invoke(key_of, item)] == 1) distinct.push_back(&item);
+    }
+    std::vector<Outcome> outcomes(distinct.size());
+    change_each(call, distinct.size(), [&](Call& own, std::size_t index) {
+        const Item& item = *distinct[index];
         if (clock.now() >= last_start)
             status = {Code::REQUEST_TIMED_OUT, "there was no time left for this topic: retry it"};
-        if (count > 0) visit(item, count == 1 ? status : repeated);
-        call.node.env.scheduler.yield_if_due(call.fiber);
-    }
+        return change(own, item, counts[std::invoke(key_of, item)] == 1 ? status : repeated,
+                      outcomes[index]);
+    });
+    return outcomes;
 }
 
 }  // namespace
 
 CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
-    std::vector<std::pair<CreateTopicsResponse::Topic, TopicSettings>> results;
-    change_topics(call, request.timeout_ms, request.topics, &NewTopic::name,
-                  [&](const NewTopic& topic, Status status) {
-                      auto& [result, stored] = results.emplace_back();
-                      result.name = topic.name;
-                      result.status = status.ok()
-                                          ? create_topic(call, request, topic, result, stored)
-                                          : std::move(status);
-                  });
+    using Created = std::pair<CreateTopicsResponse::Topic, TopicSettings>;
+    const auto create = [&](Call& own, const NewTopic& topic, Status status, Created& created) {
+        auto& [result, stored] = created;
+        result.name = topic.name;
+        result.status =
+            status.ok() ? create_topic(own, request, topic, result, stored) : std::move(status);
+        return result.status.ok() && !request.validate_only;
+    };
+    std::vector<Created> results =
+        change_topics<Created>(call, request.timeout_ms, request.topics, &NewTopic::name, create);
     const std::size_t count = results.size();
     auto with_settings = [&call, owned = std::move(results)](std::size_t index) {
         CreateTopicsResponse::Topic result = owned[index].first;
@@ -214,11 +221,14 @@ CreateTopicsResponse serve(Call& call, const CreateTopicsRequest& request) {
 
 CreatePartitionsResponse serve(Call& call, const CreatePartitionsRequest& request) {
     CreatePartitionsResponse response;
-    const auto grow = [&](const GrownTopic& topic, const Status& status) {
-        response.topics.push_back(
-            {std::string(topic.name), status.ok() ? grow_topic(call, request, topic) : status});
+    using Grown = decltype(response.topics)::value_type;
+    const auto grow = [&](Call& own, const GrownTopic& topic, Status status, Grown& grown) {
+        if (status.ok()) status = grow_topic(own, request, topic);
+        grown = {std::string(topic.name), status};
+        return status.ok() && !request.validate_only;
     };
-    change_topics(call, request.timeout_ms, request.topics, &GrownTopic::name, grow);
+    response.topics =
+        change_topics<Grown>(call, request.timeout_ms, request.topics, &GrownTopic::name, grow);
     return response;
 }
 
@@ -229,14 +239,14 @@ DeleteTopicsResponse serve(Call& call, const DeleteTopicsRequest& request) {
         topics.push_back({name});
     DeleteTopicsResponse response;
     const auto key_of = [](const Named& topic) { return std::pair(topic.name, topic.id); };
-    change_topics(
-        call, request.timeout_ms, topics, key_of, [&](const Named& topic, const Status& status) {
-            DeleteTopicsResponse::Topic result{std::optional<std::string>(topic.name), status,
-                                               topic.id};
-            if (status.ok())
-                result.status = delete_topic(call, milliseconds(request.timeout_ms), result);
-            response.topics.push_back(std::move(result));
-        });
+    using Deleted = DeleteTopicsResponse::Topic;
+    const auto remove = [&](Call& own, const Named& topic, const Status& status, Deleted& result) {
+        result = {std::optional<std::string>(topic.name), status, topic.id};
+        if (status.ok())
+            result.status = delete_topic(own, milliseconds(request.timeout_ms), result);
+        return result.status.ok();
+    };
+    response.topics = change_topics<Deleted>(call, request.timeout_ms, topics, key_of, remove);
     return response;
 }
 

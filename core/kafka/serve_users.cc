@@ -1,4 +1,5 @@
 // DescribeUserScramCredentials and AlterUserScramCredentials. Clients send them to any node.
+#include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/scram.h"
 
@@ -107,17 +108,24 @@ AlterUserScramCredentialsResponse serve(Call& call,
             ++counts[change.user];
     }
     AlterUserScramCredentialsResponse response;
-    for (const auto& [change, is_deletion, is_own] : own_change_last(call, request)) {
-        const std::size_t count = std::exchange(counts[change->user], 0);
-        if (count == 0) continue;
-        Status status = obstacle.ok() && count > 1 ? repeated_user() : obstacle;
-        call.changes_own_password = is_own && status.ok();
-        if (status.ok()) status = change_credential(call, *change, is_deletion);
+    auto changes = own_change_last(call, request);
+    std::set<std::string_view> seen;
+    std::erase_if(changes,
+                  [&](const auto& each) { return !seen.insert(each.change->user).second; });
+    response.users.resize(changes.size());
+    const auto change_user = [&](Call& own, std::size_t index) {
+        const auto& [change, is_deletion, is_own] = changes[index];
+        Status status = obstacle.ok() && counts[change->user] > 1 ? repeated_user() : obstacle;
+        own.changes_own_password = is_own && status.ok();
+        if (status.ok()) status = change_credential(own, *change, is_deletion);
         // Each further change would wait as long.
         if (status.code == Code::REQUEST_TIMED_OUT) obstacle = status;
-        response.users.push_back({std::string(change->user), std::move(status)});
-        call.node.env.scheduler.yield_if_due(call.fiber);
-    }
+        response.users[index] = {std::string(change->user), status};
+        return status.ok();
+    };
+    const bool has_own = !changes.empty() && changes.back().is_own;
+    change_each(call, changes.size() - (has_own ? 1 : 0), change_user);
+    if (has_own) change_user(call, changes.size() - 1);
     // The connection must learn of that change before it responds.
     if (obstacle.ok() && call.changes_own_password) (void)call.node.controller.catch_up(call.fiber);
     return response;

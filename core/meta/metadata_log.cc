@@ -55,14 +55,15 @@ class DiskMetadataLog final : public MetadataLog {
                        [&body](const Catalog&) -> Result<MutationBody> { return std::move(body); });
     }
     Result<MutationId> propose(Fiber& fiber, MetadataProposer::Make make) override {
-        return proposer_.propose(fiber, [&](const Catalog& current) -> Result<MutationBody> {
-            MORTAR_TRY(check_authorization(*this, fiber));
-            return make(current);
-        });
+        return propose_after(fiber, {}, std::move(make));
     }
-    Result<MutationId> propose_for_group(Fiber& fiber, GroupId group_id,
-                                         MetadataProposer::Make make) override {
-        return proposer_.propose_for_group(fiber, group_id, make);
+    Result<MutationId> propose_after(Fiber& fiber, const MetadataProposer::Conflicts& conflicts,
+                                     MetadataProposer::Make make) override {
+        return proposer_.propose(fiber, conflicts,
+                                 [&](const Catalog& projected) -> Result<MutationBody> {
+                                     MORTAR_TRY(check_authorization(*this, fiber));
+                                     return make(projected);
+                                 });
     }
     std::size_t proposal_window() const override { return proposer_.window(); }
 

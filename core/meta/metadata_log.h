@@ -1,8 +1,8 @@
 // metadata_log: MMML mutations and MMMS snapshots on disk, and the Catalog that they add up to: a replicated log whose
 // sequences are mutation ids.
 // Shape:    catalog() is what is committed. Behind it stands the tail: appended, not yet known to be committed, kept in memory
-//           too. On a leader, propose() validates against the state, writes, tells the
-//           observer, and waits for the commit while the log's own fiber syncs. A follower takes the leader's records.
+//           too. On a leader, propose() validates against the projected catalog, which includes the tail, and waits for the commit
+//           while the log's own fiber syncs. Concurrent proposals are committed in groups. A follower takes the leader's records.
 //           Snapshots hold committed state only. A snapshot and a new log file ("a generation") every snapshot_records, at an
 //           open that finds records behind the last one (they may not be durable yet), for a cut, for save_commit and after a failure;
 //           older files go only after both are durable, one generation is kept. The tail stands again in each new log file.
@@ -63,17 +63,20 @@ class MetadataLog : public ReplicatedLog {
     virtual Result<void> begin_term(LeaderEpoch leader_epoch) = 0;
     // Proposals that wait for their commit get MUTATION_FENCED.
     virtual void end_term() = 0;
+    // When it returns, catalog() may already hold later mutations. A refusal is returned only once all that it rests on is committed.
     virtual Result<MutationId> propose(Fiber& fiber, MutationBody body) = 0;
-    // For a check that must hold at the moment of the commit: body is made from the state when it is this one's turn.
+    // For a check that must hold at the moment of the commit. make is called at most once, with the catalog as it will be after all
+    // earlier mutations. catalog() and whatever follows it may lack those, so make must decide by its argument.
     virtual Result<MutationId> propose(
-        Fiber& fiber, std::function<Result<MutationBody>(const Catalog& catalog)> make) = 0;
-    // For a change of one group's members or assignment that is made from that group's state alone. It does not wait for the
-    // commit of such changes to other groups.
-    virtual Result<MutationId> propose_for_group(
-        Fiber& fiber, GroupId, std::function<Result<MutationBody>(const Catalog& catalog)> make) {
+        Fiber& fiber, std::function<Result<MutationBody>(const Catalog& projected)> make) = 0;
+    // For a make that also reads committed state. If `conflicts` says that the mutations in flight change that state, they are
+    // committed before make is called.
+    virtual Result<MutationId> propose_after(
+        Fiber& fiber, const std::function<bool(const Catalog& projected)>& /*conflicts*/,
+        std::function<Result<MutationBody>(const Catalog& projected)> make) {
         return propose(fiber, std::move(make));
     }
-    // How many of those can be in flight now.
+    // How many mutations can be in flight now.
     virtual std::size_t proposal_window() const { return 1; }
     // Of the fibers that work for clients. `propose` checks them when it is the mutation's turn.
     Authorization::Table& authorizations() { return authorizations_; }

@@ -14,15 +14,13 @@ constexpr std::size_t PROPOSAL_WINDOW_MAX = 256;
 constexpr Duration PIPELINED_COMMIT_TARGET = METADATA_COMMIT_TIMEOUT / 4;
 constexpr Duration SPACE_CHECK_LIFETIME = milliseconds(100);
 
-template <class... Bodies>
-bool is_about_group(const MutationBody& body, GroupId group_id) {
-    return ((std::holds_alternative<Bodies>(body) && std::get<Bodies>(body).group_id == group_id) ||
-            ...);
-}
-
-bool changes_only_members(const MutationBody& body, GroupId group_id) {
-    return is_about_group<MemberJoined, MembersJoined, MembersLeft, TargetsChanged,
-                          PartitionsReleased>(body, group_id);
+// The storage format and the rights of clients are always read from the committed catalog, so nothing may be decided while a
+// change of the format, or one that can take rights away, is in flight.
+bool is_barrier(const MutationBody& body, const Catalog& before) {
+    if (const auto* changed = std::get_if<CredentialChanged>(&body))
+        return before.users().find(changed->user, changed->function) != nullptr;
+    return std::holds_alternative<FormatRaised>(body) ||
+           std::holds_alternative<TokenRevoked>(body) || std::holds_alternative<AclsChanged>(body);
 }
 
 // Or ends what is half done: consuming goes on while the disk is full.
@@ -62,7 +60,8 @@ Result<void> MetadataProposer::begin_term(LeaderEpoch leader_epoch) {
     }
     ++term_;
     leading_in_ = leader_epoch;
-    unguarded_ = state_.end().last;
+    barrier_ = state_.end().last;
+    projected_.reset();
     window_ = 1;
     return {};
 }
@@ -70,60 +69,79 @@ Result<void> MetadataProposer::begin_term(LeaderEpoch leader_epoch) {
 void MetadataProposer::end_term() {
     ++term_;
     leading_in_.reset();
+    projected_.reset();
     events_.wake_waiters();
 }
 
-Result<MutationId> MetadataProposer::propose(Fiber& fiber, const Make& make) {
-    // While the log is being opened again, nobody waits for it.
-    const std::uint64_t term = term_;
-    MORTAR_TRY(check_term(term));
-    const Mutex::Guard turn = MORTAR_TRY(lock_in_time(fiber, turn_));
-    MORTAR_TRY(wait_for_earlier(fiber, term, 1));
-    const MutationId mutation_id = MORTAR_TRY(append(fiber, term, make));
-    unguarded_ = sequence_of(mutation_id);
-    return wait_committed(fiber, term, mutation_id);
-}
-
-Result<MutationId> MetadataProposer::propose_for_group(Fiber& fiber, GroupId group_id,
-                                                       const Make& make) {
-    Result<MutationId> committed = pipeline(fiber, group_id, [&](const Catalog& catalog) {
-        Result<MutationBody> body = make(catalog);
-        MORTAR_ASSERT(!body.ok() || changes_only_members(*body, group_id));
-        return body;
-    });
-    if (!group_turns_[group_id].is_locked()) group_turns_.erase(group_id);
+Result<MutationId> MetadataProposer::propose(Fiber& fiber, const Conflicts& conflicts,
+                                             const Make& make) {
+    ++proposal_count_;
+    Result<MutationId> committed = append_and_commit(fiber, conflicts, make);
+    --proposal_count_;
     return committed;
 }
 
-Result<MutationId> MetadataProposer::pipeline(Fiber& fiber, GroupId group_id, const Make& make) {
+Result<MutationId> MetadataProposer::append_and_commit(Fiber& fiber, const Conflicts& conflicts,
+                                                       const Make& make) {
+    // While the log is being opened again, nobody waits for it.
     const std::uint64_t term = term_;
     MORTAR_TRY(check_term(term));
-    const Mutex::Guard group_turn = MORTAR_TRY(lock_in_time(fiber, group_turns_[group_id]));
     std::optional<Mutex::Guard> turn(MORTAR_TRY(lock_in_time(fiber, turn_)));
-    // A record that follows others in flight is written later, so a full disk could not refuse it without closing the log.
-    const bool may_overlap = in_flight_count() > 0 && window_ > 1 && has_spare_space(fiber);
-    MORTAR_TRY(wait_for_earlier(fiber, term, may_overlap ? window_ : 1));
+    MORTAR_TRY(wait_for_place(fiber, term, conflicts));
     MutationId mutation_id;
     if (in_flight_count() == 0) {
         mutation_id = MORTAR_TRY(append(fiber, term, make));
+    } else if (Result<MutationBody> body = make_valid(make); body.ok()) {
+        mutation_id = publish(next_record(std::move(body).value()));
+        MORTAR_SOMETIMES(true, "metadata: mutations are committed in a group");
     } else {
-        mutation_id = publish(next_record(MORTAR_TRY(make_valid(make))));
-        MORTAR_SOMETIMES(true, "metadata: changes of groups are pipelined");
+        turn.reset();
+        return confirm_refusal(fiber, term, std::move(body).error());
     }
     turn.reset();
     const MonoTime appended_at = env_.clock.now();
     Result<MutationId> committed = wait_committed(fiber, term, mutation_id);
     if (term != term_) return committed;
-    if (!committed.ok()) unguarded_ = std::max(unguarded_, sequence_of(mutation_id));
+    if (!committed.ok()) barrier_ = std::max(barrier_, sequence_of(mutation_id));
     adapt_window(committed.ok() ? env_.clock.now() - appended_at : METADATA_COMMIT_TIMEOUT);
     return committed;
+}
+
+Result<void> MetadataProposer::wait_for_place(Fiber& fiber, std::uint64_t term,
+                                              const Conflicts& conflicts) {
+    // A record that follows others in flight is written later, so a full disk could not refuse it without closing the log.
+    const bool may_overlap = in_flight_count() > 0 && window_ > 1 && has_spare_space(fiber);
+    MORTAR_TRY(wait_for_earlier(fiber, term, may_overlap ? window_ : 1));
+    if (!conflicts || state_.committed() == state_.end().last || !conflicts(projected())) return {};
+    return wait_for_earlier(fiber, term, 1);
+}
+
+// The mutations in flight may still be lost, and "the topic exists" would then be false.
+Error MetadataProposer::confirm_refusal(Fiber& fiber, std::uint64_t term, Error refusal) {
+    if (refusal.code == ErrorCode::METADATA_READ_ONLY) return refusal;
+    const Result<MutationId> basis = wait_committed(fiber, term, mutation_of(state_.end().last));
+    if (basis.ok()) return refusal;
+    if (basis.is(ErrorCode::CANCELLED)) return basis.error();
+    return make_error(ErrorCode::METADATA_READ_ONLY,
+                      "an earlier change is not committed yet: retry");
+}
+
+const Catalog& MetadataProposer::projected() {
+    if (state_.committed() == state_.end().last) return state_.catalog();
+    if (!projected_) {
+        projected_ = state_.catalog();
+        for (Sequence at = state_.committed().next(); at <= state_.end().last; at = at.next())
+            projected_->apply(state_.find(at)->mutation);
+    }
+    MORTAR_ASSERT(sequence_of(projected_->last_mutation()) == state_.end().last);
+    return *projected_;
 }
 
 // As in TCP's slow start, it doubles with each round trip, and only while it is used.
 void MetadataProposer::adapt_window(Duration commit_time) {
     if (commit_time > PIPELINED_COMMIT_TARGET) {
         window_ = (window_ + 1) / 2;
-    } else if (window_ < std::min(2 * group_turns_.size(), PROPOSAL_WINDOW_MAX)) {
+    } else if (window_ < std::min(2 * proposal_count_, PROPOSAL_WINDOW_MAX)) {
         ++window_;
     }
 }
@@ -185,7 +203,7 @@ Result<void> MetadataProposer::wait_for_earlier(Fiber& fiber, std::uint64_t term
     const MonoTime deadline = deadline_after(env_.clock, METADATA_COMMIT_TIMEOUT);
     while (true) {
         MORTAR_TRY(check_term(term));
-        if (in_flight_count() < window && state_.committed() >= unguarded_) return {};
+        if (in_flight_count() < window && state_.committed() >= barrier_) return {};
         Result<void> woken = events_.wait(fiber, deadline);
         if (woken.ok()) continue;
         if (!woken.is(ErrorCode::TIMED_OUT)) return woken;
@@ -211,9 +229,10 @@ Result<MutationId> MetadataProposer::append(Fiber& fiber, std::uint64_t term, co
     return publish(std::move(record));
 }
 
-Result<MutationBody> MetadataProposer::make_valid(const Make& make) const {
-    Result<MutationBody> body = make(state_.catalog());
-    if (body.ok()) MORTAR_TRY(state_.catalog().validate(*body));
+Result<MutationBody> MetadataProposer::make_valid(const Make& make) {
+    const Catalog& catalog = projected();
+    Result<MutationBody> body = make(catalog);
+    if (body.ok()) MORTAR_TRY(catalog.validate(*body));
     return body;
 }
 
@@ -227,6 +246,8 @@ MetadataRecord MetadataProposer::next_record(MutationBody body) const {
 }
 
 MutationId MetadataProposer::publish(MetadataRecord record) {
+    if (is_barrier(record.mutation.body, projected())) barrier_ = record.sequence();
+    if (projected_) projected_->apply(record.mutation);
     state_.push(std::move(record));
     // Before this node syncs it, so that the others work meanwhile.
     events_.appended();

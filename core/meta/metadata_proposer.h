@@ -1,13 +1,14 @@
-// MetadataProposer is the leader's side of the metadata log. Each proposal is validated against everything that it depends on, so
-// most wait for all earlier ones, append, and wait for the commit. Changes to the members of different groups do not depend on
-// each other, and are pipelined: a failover changes every group.
+// MetadataProposer is the leader's side of the metadata log. Proposals take turns to be validated and appended, and then wait for
+// their commits together (group commit). Each is validated against the projected catalog: the committed one after all mutations
+// in flight. That is sound because the log commits a mutation only with all before it.
+// Owns:      the projected catalog, from the first overlap until the term ends.
 // Errors:    as MetadataLog::propose and begin_term.
 // Suspends:  what takes Fiber&.
-// Invariant: this term's uncommitted mutations are a single one, or changes to the members of distinct groups.
+// Invariant: nothing is appended behind an uncommitted mutation that is of an earlier term, has timed out, raises the format,
+//            or can take rights away.
 #pragma once
 
 #include <functional>
-#include <map>
 #include <optional>
 
 #include "core/meta/metadata_syncer.h"
@@ -16,7 +17,8 @@ namespace mortar {
 
 class MetadataProposer {
   public:
-    using Make = std::function<Result<MutationBody>(const Catalog& catalog)>;
+    using Make = std::function<Result<MutationBody>(const Catalog& projected)>;
+    using Conflicts = std::function<bool(const Catalog& projected)>;
 
     MetadataProposer(Env& env, MetadataState& state, const MetadataStatus& status,
                      MetadataEvents& events, MetadataStore& store, MetadataSyncer& syncer)
@@ -31,8 +33,8 @@ class MetadataProposer {
     Result<void> begin_term(LeaderEpoch leader_epoch);
     void end_term();
 
-    Result<MutationId> propose(Fiber& fiber, const Make& make);
-    Result<MutationId> propose_for_group(Fiber& fiber, GroupId group_id, const Make& make);
+    // conflicts may be empty.
+    Result<MutationId> propose(Fiber& fiber, const Conflicts& conflicts, const Make& make);
     std::size_t window() const { return window_; }
     // Proposals wait for their turn as long as commits keep coming.
     void on_committed() { committed_at_ = env_.clock.now(); }
@@ -44,12 +46,16 @@ class MetadataProposer {
     Result<void> check_space(Fiber& fiber, const MutationBody& body);
     std::uint64_t in_flight_count() const;
     Result<Mutex::Guard> lock_in_time(Fiber& fiber, Mutex& mutex);
-    Result<MutationId> pipeline(Fiber& fiber, GroupId group_id, const Make& make);
+    Result<MutationId> append_and_commit(Fiber& fiber, const Conflicts& conflicts,
+                                         const Make& make);
+    Result<void> wait_for_place(Fiber& fiber, std::uint64_t term, const Conflicts& conflicts);
+    Error confirm_refusal(Fiber& fiber, std::uint64_t term, Error refusal);
+    const Catalog& projected();
     void adapt_window(Duration commit_time);
     bool has_spare_space(Fiber& fiber);
     Result<void> wait_for_earlier(Fiber& fiber, std::uint64_t term, std::size_t window);
     Result<MutationId> append(Fiber& fiber, std::uint64_t term, const Make& make);
-    Result<MutationBody> make_valid(const Make& make) const;
+    Result<MutationBody> make_valid(const Make& make);
     MetadataRecord next_record(MutationBody body) const;
     MutationId publish(MetadataRecord record);
     Error undo_append(Fiber& fiber, const Error& cause);
@@ -63,11 +69,10 @@ class MetadataProposer {
     MetadataSyncer& syncer_;
     std::uint64_t term_ = 0;  // counts begin_term and end_term
     std::optional<LeaderEpoch> leading_in_;
-    Mutex turn_;  // held until the commit, or by a pipelined proposal until its append
-    std::map<GroupId, Mutex>
-        group_turns_;  // of the groups that have a proposal; held until the commit
-    // The last mutation that may be uncommitted although nobody holds a turn for it. Every proposal waits for it.
-    Sequence unguarded_;
+    Mutex turn_;                        // held until the append
+    Sequence barrier_;                  // every proposal waits until this is committed
+    std::optional<Catalog> projected_;  // as of the end of the log
+    std::size_t proposal_count_ = 0;    // waiting or in flight
     std::size_t window_ = 1;
     MonoTime has_space_until_{};
     MonoTime committed_at_{};

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/meta/topic_comparison.h"
 
 namespace mortar {
 namespace {
@@ -132,7 +133,8 @@ Result<std::optional<RetentionService::Plan>> RetentionService::visit_companion(
     }
     forget(companion.topic_id);
     companions_.forget(companion.topic_id);
-    MORTAR_TRY(commit(fiber, [&] { return MutationBody(TopicDeleted{companion.topic_id}); }));
+    MORTAR_TRY(commit(fiber, companion.topic_id,
+                      [&] { return MutationBody(TopicDeleted{companion.topic_id}); }));
     return std::optional<Plan>();
 }
 
@@ -226,7 +228,7 @@ Result<void> RetentionService::before_group_moved(Fiber& fiber, const std::strin
         return {};
     MORTAR_TRY(store_.wait_loaded(fiber, deadline_after(env_.clock, QUORUM_TIMEOUT)));
     if (!can_record) return enforce(fiber, std::span(&topic_id, 1));
-    return commit(fiber, [&] { return next_settled(topic_id); });
+    return commit(fiber, topic_id, [&] { return next_settled(topic_id); });
 }
 
 std::optional<MutationBody> RetentionService::next_settled(TopicId topic_id) const {
@@ -267,9 +269,11 @@ Result<void> RetentionService::carry_out(Fiber& fiber, std::span<const Plan> pla
         if (next_age(plan)) steps.push_back({&plan, Step::Kind::AGE});
         env_.scheduler.yield_if_due(fiber);
     }
+    std::optional<TopicId> only_topic;
+    if (plans.size() == 1) only_topic = plans.front().topic_id;
     while (!steps.empty()) {
         const bool trims = steps.front().kind == Step::Kind::TRIM;
-        MORTAR_TRY(commit(fiber, [&] { return take_steps(steps); }));
+        MORTAR_TRY(commit(fiber, only_topic, [&] { return take_steps(steps); }));
         MORTAR_SOMETIMES(trims, "retention: a trim is committed");
     }
     for (const Plan& plan : plans) {
@@ -340,10 +344,13 @@ std::optional<TopicAged> RetentionService::next_age(const Plan& plan) {
     return topic == nullptr || !plan.policy ? std::nullopt : limits_.next_age(*topic);
 }
 
-Result<void> RetentionService::commit(Fiber& fiber,
+Result<void> RetentionService::commit(Fiber& fiber, std::optional<TopicId> topic_id,
                                       const std::function<std::optional<MutationBody>()>& make) {
+    const auto conflicts = [&](const Catalog& projected) {
+        return !topic_id || differ_in_topic(metadata_.catalog(), projected, *topic_id);
+    };
     const Result<MutationId> committed =
-        metadata_.propose(fiber, [&](const Catalog&) -> Result<MutationBody> {
+        metadata_.propose_after(fiber, conflicts, [&](const Catalog&) -> Result<MutationBody> {
             if (is_stopped_) return leads_no_more();
             std::optional<MutationBody> body = make();
             if (!body) return make_error(ErrorCode::ALREADY_EXISTS);

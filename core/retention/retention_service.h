@@ -83,7 +83,9 @@ class RetentionService {
     std::uint64_t expire(const Plan& plan);
     std::optional<TopicTrimmed> next_trim(const Plan& plan) const;
     std::optional<TopicAged> next_age(const Plan& plan);
-    Result<void> commit(Fiber& fiber, const std::function<std::optional<MutationBody>()>& make);
+    // make reads the committed state of that topic, or else of any.
+    Result<void> commit(Fiber& fiber, std::optional<TopicId> topic_id,
+                        const std::function<std::optional<MutationBody>()>& make);
 
     Env& env_;
     MetadataLog& metadata_;

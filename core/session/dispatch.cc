@@ -7,6 +7,7 @@
 #include "core/fiber/deadline.h"
 #include "core/import/import_handler.h"
 #include "core/meta/authorization.h"
+#include "core/service/overlapping_changes.h"
 #include "core/session/group_handler.h"
 #include "core/session/limits.h"
 #include "core/session/pub_handler.h"
@@ -46,7 +47,7 @@ void respond(Reply& reply, const Result<T>& result) {
     if (!result.is(ErrorCode::CANCELLED)) reply.error(result.error());
 }
 
-// Each DECLARE takes a commit, so a long series needs more than one timeout. It gets it while the responses keep coming in time.
+// On slow disks, a long series of DECLAREs needs more than one timeout. It gets it while the responses keep coming in time.
 void restart_declares(auto& deadlines, std::uint64_t answered_slot, MonoTime now) {
     const bool was_in_time = !deadlines.empty() && deadlines.front().slot <= answered_slot;
     const auto allows_it = [answered_slot](const auto& each) {
@@ -308,16 +309,21 @@ void Dispatch::start_pub(Publisher& publisher, const wire::Pub& pub, Reply reply
 void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
     DeclareRequest request{std::string(declare.topic), declare.partition_count, declare.flags,
                            declare.manage, topic_ids_};
-    start(std::move(reply),
-          [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
-              const Result<void> may = access_->check(request);
-              if (!may.ok()) return r.error(may.error());
-              Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
-              if (result.ok() && result->managed)
-                  conceal_group(result->managed->hold, request.name, access_->permissions());
-              access_->audit(request, refusal_of(result));
-              respond(r, result);
-          });
+    const std::uint16_t action = request.flags & wire::DECLARE_FLAGS_DEFINED;
+    const bool may_overlap =
+        !request.manage && (action == 0 || action == wire::DECLARE_FLAG_DELETE);
+    start(
+        std::move(reply),
+        [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
+            const Result<void> may = access_->check(request);
+            if (!may.ok()) return r.error(may.error());
+            Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
+            if (result.ok() && result->managed)
+                conceal_group(result->managed->hold, request.name, access_->permissions());
+            access_->audit(request, refusal_of(result));
+            respond(r, result);
+        },
+        may_overlap ? std::string(declare.topic) : "");
 }
 
 void Dispatch::start_sub(const wire::Sub& sub, Reply reply) {
@@ -414,13 +420,13 @@ void Dispatch::start_leave(const wire::Heartbeat& heartbeat, Reply reply) {
     });
 }
 
-void Dispatch::start(Reply reply, Work work) {
+void Dispatch::start(Reply reply, Work work, std::string topic) {
     if (!has_fiber_ && !take_fiber()) {
         return reply.error(make_error(ErrorCode::QUOTA_EXCEEDED,
                                       "too many requests are under way on this node: retry later"));
     }
     watch_deadline(reply);
-    queue_.push_back({std::move(reply), std::move(work)});
+    queue_.push_back({std::move(reply), std::move(work), std::move(topic)});
     if (std::exchange(has_fiber_, true)) return;
     requests_.spawn("session.requests", [this](Fiber& fiber) { run_requests(fiber); });
 }
@@ -442,26 +448,10 @@ bool Dispatch::take_fiber() {
 // The start of a request is its handler's first step: whoever waits for that runs after it.
 void Dispatch::run_requests(Fiber& fiber) {
     while (!queue_.empty() && may_start()) {
-        Request request = std::move(queue_.front());
-        queue_.pop_front();
-        if (queue_.empty()) started_.notify_all();
-        const Result<void> allowed = context_.gate.check(request.reply.op());
-        const std::shared_ptr<Serving> serving = enter();
-        if (!allowed.ok()) {
-            request.reply.error(allowed.error());
+        if (queue_.front().topic.empty()) {
+            run_next_request(fiber);
         } else {
-            const std::uint64_t slot = request.reply.slot();
-            const auto check_token = [this]() -> Result<void> {
-                if (is_still_accepted(context_.auth, access_->principal())) return {};
-                return make_error(ErrorCode::AUTH_FAILED, "the token was revoked");
-            };
-            std::optional<Authorization> authorization;
-            if (serving->metadata != nullptr)
-                authorization.emplace(*serving->metadata, fiber, check_token);
-            request.work(fiber, *serving, std::move(request.reply));
-            // A consumer's heartbeats must not wait behind a long queue.
-            if (session_.subscriptions == nullptr)
-                restart_declares(deadlines_, slot, context_.env.clock.now());
+            run_topic_changes(fiber);
         }
     }
     queue_.clear();
@@ -469,6 +459,43 @@ void Dispatch::run_requests(Fiber& fiber) {
     has_fiber_ = false;
     --shared_.request_fiber_count;
     shared_.is_refusing_requests = false;
+}
+
+void Dispatch::run_topic_changes(Fiber& fiber) {
+    std::set<std::string> changing;
+    const auto has_next = [&] {
+        return !queue_.empty() && may_start() && !queue_.front().topic.empty() &&
+               !changing.contains(queue_.front().topic);
+    };
+    overlap_changes(fiber, context_.env, has_next, [&](Fiber& own) {
+        const auto topic = changing.insert(queue_.front().topic).first;
+        const std::shared_ptr<Serving> serving = context_.gate.serving();
+        const MetadataLog* metadata = serving == nullptr ? nullptr : serving->metadata;
+        const Sequence before = metadata == nullptr ? Sequence() : metadata->commit_seq();
+        run_next_request(own);
+        changing.erase(topic);
+        return metadata != nullptr && metadata->commit_seq() > before;
+    });
+}
+
+void Dispatch::run_next_request(Fiber& fiber) {
+    Request request = std::move(queue_.front());
+    queue_.pop_front();
+    if (queue_.empty()) started_.notify_all();
+    const Result<void> allowed = context_.gate.check(request.reply.op());
+    const std::shared_ptr<Serving> serving = enter();
+    if (!allowed.ok()) return request.reply.error(allowed.error());
+    const std::uint64_t slot = request.reply.slot();
+    const auto check_token = [this]() -> Result<void> {
+        if (is_still_accepted(context_.auth, access_->principal())) return {};
+        return make_error(ErrorCode::AUTH_FAILED, "the token was revoked");
+    };
+    std::optional<Authorization> authorization;
+    if (serving->metadata != nullptr) authorization.emplace(*serving->metadata, fiber, check_token);
+    request.work(fiber, *serving, std::move(request.reply));
+    // A consumer's heartbeats must not wait behind a long queue.
+    if (session_.subscriptions == nullptr)
+        restart_declares(deadlines_, slot, context_.env.clock.now());
 }
 
 // Also once the node stops: what was read before is answered. The deadlines bound it.

@@ -72,6 +72,7 @@ class Dispatch {
     struct Request {
         Reply reply;
         Work work;
+        std::string topic;  // see start
     };
     struct Deadline {
         std::uint64_t slot;
@@ -93,9 +94,12 @@ class Dispatch {
     void start_import(ByteSpan payload, Reply reply);
     void start_leave(const wire::Heartbeat& heartbeat, Reply reply);
     // In its turn, in the fiber of suspending requests.
-    void start(Reply reply, Work work);
+    // topic: the one that it creates or deletes. Consecutive requests of that kind overlap, unless they name the same topic.
+    void start(Reply reply, Work work, std::string topic = {});
     bool take_fiber();
     void run_requests(Fiber& fiber);
+    void run_topic_changes(Fiber& fiber);
+    void run_next_request(Fiber& fiber);
     bool may_start() const { return !closed_ && !replies_->is_closing(); }
     void wait_until_all_started(Fiber& fiber);
     void wait_for_leader(Fiber& fiber, const Reply& reply);

@@ -260,7 +260,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "catch_up: records are fetched ahead", "several FETCHes of one log are in flight"},
         {NONE, "catch_up: a range did not fit its response", "its rest is requested again"},
         {BOTH, "partition: several logs are replaced at once", "their syncs overlap"},
-        {BOTH, "metadata: changes of groups are pipelined", "several mutations are uncommitted"},
+        {BOTH, "metadata: mutations are committed in a group", "several mutations are uncommitted"},
         {THREE, "catch_up: a log was cut", "records that were never committed go away"},
         {THREE, "catch_up: metadata came as a snapshot", "too far behind for single records"},
         {THREE, "catch_up: a snapshot shows what metadata has in common",

@@ -1,6 +1,7 @@
 // Which proposals may be in flight together. The tests commit them by hand.
 #include <gtest/gtest.h>
 
+#include "core/meta/topic_comparison.h"
 #include "tests/unit/io-sim/sim_fixture.h"
 #include "tests/unit/meta/open_alone.h"
 
@@ -31,7 +32,14 @@ class MetadataProposerTest : public sim::SimFixture {
             const auto make = [&](const Catalog&) {
                 return MutationBody(MemberJoined{group_id, {}});
             };
-            committed_count += log->propose_for_group(fiber, group_id, make).ok() ? 1 : 0;
+            committed_count += log->propose(fiber, make).ok() ? 1 : 0;
+        });
+    }
+    // Its outcome is appended to `outcomes`.
+    void propose(const MutationBody& body) {
+        node.scheduler().spawn("test.propose", [this, body](Fiber& fiber) {
+            Result<MutationId> outcome = log->propose(fiber, body);
+            outcomes.push_back(std::move(outcome));
         });
     }
     void join_all() {
@@ -49,33 +57,85 @@ class MetadataProposerTest : public sim::SimFixture {
     Env env = node.env();
     std::unique_ptr<MetadataLog> log;
     int committed_count = 0;
+    std::vector<Result<MutationId>> outcomes;
 };
 
-TEST_F(MetadataProposerTest, overlaps_only_changes_of_different_groups) {
-    join(1);
-    join(1);
-    join(2);
-    EXPECT_EQ(uncommitted(), 2u);
-    EXPECT_EQ(committed_count, 0);
-    commit();
-    EXPECT_EQ(uncommitted(), 1u);
-    EXPECT_EQ(committed_count, 2);
-}
-
-TEST_F(MetadataProposerTest, overlaps_nothing_with_another_mutation_even_after_its_timeout) {
-    join(1);
-    EXPECT_EQ(uncommitted(), 1u);
-    node.scheduler().spawn("test.delete", [this](Fiber& fiber) {
-        EXPECT_TRUE(log->propose(fiber, TopicDeleted{TopicId(1)}).is(ErrorCode::MUTATION_FENCED));
-    });
-    EXPECT_EQ(uncommitted(), 1u);
-    commit();
-    world.run_for(METADATA_COMMIT_TIMEOUT * 2);
-    join(2);
-    EXPECT_EQ(uncommitted(), 1u);
+TEST_F(MetadataProposerTest, validates_against_the_mutations_in_flight) {
+    propose(TopicDeleted{TopicId(1)});
+    propose(TopicCreated{"t", 2});
+    propose(PartitionsAdded{TopicId(1), 2});
+    propose(GroupCreated{"g0", TopicId(3), {{}, {}}});
+    EXPECT_EQ(uncommitted(), 3u);
+    EXPECT_TRUE(outcomes.empty());
     commit();
     EXPECT_EQ(uncommitted(), 0u);
-    EXPECT_EQ(committed_count, 1);
+    ASSERT_EQ(outcomes.size(), 4u);
+    EXPECT_EQ(std::ranges::count(outcomes, true, [](const auto& each) { return each.ok(); }), 3);
+    EXPECT_EQ(log->catalog().find_group("g0")->topic_id, TopicId(3));
+}
+
+TEST_F(MetadataProposerTest, says_that_a_topic_exists_only_once_that_is_committed) {
+    propose(TopicCreated{"new", 1});
+    propose(TopicCreated{"new", 1});
+    EXPECT_EQ(uncommitted(), 1u);
+    EXPECT_TRUE(outcomes.empty());
+    commit();
+    EXPECT_EQ(uncommitted(), 0u);
+    ASSERT_EQ(outcomes.size(), 2u);
+    EXPECT_TRUE(outcomes[1].is(ErrorCode::TOPIC_EXISTS_MISMATCH));
+}
+
+TEST_F(MetadataProposerTest, asks_for_a_retry_if_the_reason_for_a_refusal_is_not_committed) {
+    propose(TopicCreated{"new", 1});
+    propose(TopicCreated{"new", 1});
+    EXPECT_EQ(uncommitted(), 1u);
+    log->end_term();
+    world.run_for(milliseconds(1));
+    ASSERT_EQ(outcomes.size(), 2u);
+    EXPECT_TRUE(outcomes[0].is(ErrorCode::MUTATION_FENCED));
+    EXPECT_TRUE(outcomes[1].is(ErrorCode::METADATA_READ_ONLY));
+}
+
+TEST_F(MetadataProposerTest, makes_a_change_from_committed_state_only_after_those_that_conflict) {
+    std::vector<bool> saw_group;
+    const auto propose_about_topic = [&] {
+        node.scheduler().spawn("test.after", [&](Fiber& fiber) {
+            const auto conflicts = [&](const Catalog& projected) {
+                return differ_in_topic(log->catalog(), projected, TopicId(1));
+            };
+            const auto make = [&](const Catalog&) {
+                saw_group.push_back(log->catalog().find_group("late") != nullptr);
+                return MutationBody(MemberJoined{GroupId(2), {}});
+            };
+            EXPECT_TRUE(log->propose_after(fiber, conflicts, make).ok());
+        });
+    };
+    join(1);
+    propose(TopicCreated{"other", 1});
+    propose_about_topic();
+    propose(GroupCreated{"late", TopicId(1), {{}}});
+    propose_about_topic();
+    EXPECT_EQ(uncommitted(), 4u);
+    commit();
+    EXPECT_EQ(uncommitted(), 1u);
+    EXPECT_EQ(saw_group, (std::vector{false, true}));
+}
+
+TEST_F(MetadataProposerTest, decides_nothing_behind_a_new_format_or_a_revocation) {
+    const auto expect_barrier = [&](const MutationBody& body) {
+        propose(body);
+        join(1);
+        EXPECT_EQ(uncommitted(), 1u);
+        commit();
+        EXPECT_EQ(uncommitted(), 1u);
+        commit();
+        EXPECT_EQ(uncommitted(), 0u);
+        ASSERT_TRUE(outcomes.back().ok());
+    };
+    for (std::uint16_t format = 2; format <= 4; ++format)
+        expect_barrier(FormatRaised{format});
+    expect_barrier(AclsChanged{false, {Acl{.user = "u", .name = "t", .is_denial = true}}});
+    EXPECT_EQ(committed_count, 4);
 }
 
 TEST_F(MetadataProposerTest, waits_for_a_change_whose_outcome_is_unknown) {

@@ -46,7 +46,8 @@ set_tests_properties(process.kafka_test_mode_more PROPERTIES LABELS full)
 mortar_kafka_client_test(served_transactions served_transactions_test.py)
 if(NOT MORTAR_ASAN)
   mortar_kafka_test(memory memory_test.py)
-  set_tests_properties(process.kafka_memory PROPERTIES LABELS full)
+  mortar_kafka_test(bulk bulk_test.py)
+  set_tests_properties(process.kafka_memory process.kafka_bulk PROPERTIES LABELS full)
 endif()
 
 # It downloads, so it does not get a network of its own.

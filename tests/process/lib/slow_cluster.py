@@ -27,7 +27,8 @@ class SlowCluster(LocalCluster):
                        for source, target in itertools.permutations(self.nodes, 2)}
         for node, port in zip(self.nodes, free_ports(count), strict=True):
             node.kafka = f"127.0.0.1:{port}"
-            node.environment = {"LD_PRELOAD": str(sync_library(programs)), "MORTAR_SLOW_SYNCS": str(self.root / f"{node.number}.sync")}
+            node.environment = {"LD_PRELOAD": str(sync_library(programs)), "MORTAR_SLOW_SYNCS": str(self.root / f"{node.number}.sync"),
+                                "MORTAR_SYNC_LOG": str(self.root / f"{node.number}.synced")}
             peers = [{"node_id": peer.number, "addr": peer.peer if peer is node else self.relays[node, peer].address}
                      for peer in self.nodes]
             config = json.loads(node.config.read_text()) | {"listen_kafka": node.kafka, "peers": peers}
@@ -50,6 +51,12 @@ class SlowCluster(LocalCluster):
             control = node.environment["MORTAR_SLOW_SYNCS"]
             Path(f"{control}.new").write_text(str(int(delay_ms)))
             os.replace(f"{control}.new", control)
+
+    def sync_count(self, node, directory):
+        """The syncs of this part of the node's data, since the first call."""
+        log = Path(node.environment["MORTAR_SYNC_LOG"])
+        log.touch()
+        return log.read_text().count(str((node.data / directory).resolve()))
 
     def shape_links(self, round_trip_ms=0, mbit_per_s=0, node=None):
         """The links of this node, or all."""

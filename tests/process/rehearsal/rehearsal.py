@@ -31,10 +31,9 @@ OVERLOAD_PAUSE_S_MAX = 30
 LACKING = 77
 FAULT_LIST = "\n".join(f"  {name:15}{fault.__doc__}" for name, fault in FAULTS.items())
 HELP = f"""
-Under overload, librdkafka, franz-go and native producers send as fast as they can, with retention on.
-They have default settings, except for two librdkafka
-producers that compress, and one that is idempotent and has no message timeout. After each {FAULT_INTERVAL_S} s without a fault,
-a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
+Under overload, librdkafka, franz-go and native producers send as fast as they can, with retention on. They have default
+settings, except for two librdkafka producers that compress, and one that is idempotent and has no message timeout. After each
+{FAULT_INTERVAL_S} s without a fault, a node is killed, stopped or paused, or disks or links stall, for {OUTAGE_S} s. The run fails if:
 
   - a record is refused, lost, altered or not delivered, or an idempotent producer's is doubled or reordered;
   - another is doubled without a lost connection, a lost leader or the client's own deadline;

@@ -13,8 +13,24 @@ import tempfile
 import time
 from pathlib import Path
 
-from bulk_work import (CROWD_SIZE, KIB, MIB, Crowd, SteadyProducer, TailConsumer, allow_many_connections, backup_seconds, batch, bulk_changes, connect,
-                       create_one_each, fill, lasting_leader, light_load, repeating)
+from bulk_work import (
+    CROWD_SIZE,
+    KIB,
+    MIB,
+    Crowd,
+    SteadyProducer,
+    TailConsumer,
+    allow_many_connections,
+    backup_seconds,
+    batch,
+    bulk_changes,
+    connect,
+    create_one_each,
+    fill,
+    lasting_leader,
+    light_load,
+    repeating,
+)
 from figures import median_and_range
 from local_cluster import wait_until
 from slow_cluster import SlowCluster

@@ -5,8 +5,28 @@ import contextlib
 import socket
 import struct
 
-from bulk_work import (CROWD_SIZE, KIB, MIB, Crowd, SteadyProducer, TailConsumer, allow_many_connections, backup_seconds, batch, bulk_changes, connect,
-                       create_one_each, create_topics, errors_of, fill, lasting_leader, light_load, partitions_of, produce_frame, repeating)
+from bulk_work import (
+    CROWD_SIZE,
+    KIB,
+    MIB,
+    Crowd,
+    SteadyProducer,
+    TailConsumer,
+    allow_many_connections,
+    backup_seconds,
+    batch,
+    bulk_changes,
+    connect,
+    create_one_each,
+    create_topics,
+    errors_of,
+    fill,
+    lasting_leader,
+    light_load,
+    partitions_of,
+    produce_frame,
+    repeating,
+)
 from kafka_case import BIN, KafkaCase, main
 from slow_cluster import SlowCluster
 from topic_churn import CONNECT, DECLARE, DELETE, pipeline, request, sized

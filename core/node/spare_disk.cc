@@ -193,6 +193,10 @@ Result<std::unique_ptr<File>> SpareDisk::open(Fiber& fiber, const std::string& p
     return std::unique_ptr<File>(std::make_unique<NewFile>(*this, std::move(opened), path, *use));
 }
 
+Result<void> SpareDisk::rename(Fiber& fiber, const std::string& from, const std::string& to) {
+    return spare_use_of(from) ? spares_.rename(fiber, from, to) : disk_.rename(fiber, from, to);
+}
+
 std::uint64_t SpareDisk::preallocated_journal_bytes() const {
     const std::uint64_t bytes =
         std::max(journal_.room_bytes, spares_.largest_bytes(SpareFiles::Priority::ORDINARY));

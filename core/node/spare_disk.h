@@ -30,9 +30,7 @@ class SpareDisk final : public Disk {
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
-    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override {
-        return disk_.rename(fiber, from, to);
-    }
+    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override;
     Result<void> remove(Fiber& fiber, const std::string& path) override {
         return disk_.remove(fiber, path);
     }

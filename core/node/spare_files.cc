@@ -14,6 +14,9 @@ namespace {
 // A refill must not take what the journal and the metadata are about to need.
 constexpr std::uint64_t KEPT_FROM_REFILL_BYTES = 8u << 20;
 constexpr std::uint64_t KEPT_FROM_REFILL_INODES = 1024;
+// XFS lets a directory grow only if it can reserve dozens of blocks.
+constexpr std::uint64_t RELEASE_STEP_BYTES = 384u << 10;
+static_assert(SpareFiles::SIZE_CLASSES.back().bytes % RELEASE_STEP_BYTES == 0);
 
 }  // namespace
 
@@ -71,7 +74,7 @@ Result<std::uint64_t> SpareFiles::take(Fiber& fiber, const std::string& path,
     std::vector<std::string>& paths = paths_.at(*chosen);
     const std::string spare = std::move(paths.back());
     paths.pop_back();
-    const Result<void> renamed = disk_.rename(fiber, spare, path);
+    const Result<void> renamed = rename(fiber, spare, path);
     // It stays if the path is on another file system.
     if (!renamed.ok() && !renamed.is(ErrorCode::NOT_FOUND)) paths.push_back(spare);
     MORTAR_TRY(renamed);
@@ -81,6 +84,24 @@ Result<std::uint64_t> SpareFiles::take(Fiber& fiber, const std::string& path,
     if (synced.ok()) return SIZE_CLASSES.at(*chosen).bytes;
     (void)disk_.remove(fiber, path);
     return make_error(ErrorCode::IO_ERROR, synced.error().detail);
+}
+
+// A directory cannot be preallocated. Another program may take a piece first, but once the directory has grown, it takes many names.
+Result<void> SpareFiles::rename(Fiber& fiber, const std::string& from, const std::string& to) {
+    Result<void> renamed = disk_.rename(fiber, from, to);
+    std::vector<std::string>& large = paths_.back();
+    if (!renamed.is(ErrorCode::NO_SPACE) || large.empty()) return renamed;
+    std::string released = std::move(large.back());
+    large.pop_back();
+    const Result<std::unique_ptr<File>> file = disk_.open(fiber, released, OpenMode::READ_WRITE);
+    for (std::uint64_t bytes = SIZE_CLASSES.back().bytes;
+         bytes > 0 && file.ok() && renamed.is(ErrorCode::NO_SPACE);) {
+        bytes -= RELEASE_STEP_BYTES;
+        if (!(*file)->truncate(fiber, bytes).ok()) break;
+        renamed = disk_.rename(fiber, from, to);
+    }
+    incomplete_paths_.push_back(std::move(released));
+    return renamed;
 }
 
 std::uint64_t SpareFiles::largest_bytes(Priority priority) const {

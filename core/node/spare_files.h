@@ -42,6 +42,9 @@ class SpareFiles {
     // Renames a file to `path`, and returns its size: the smallest that is as large as wanted, or else the largest.
     Result<std::uint64_t> take(Fiber& fiber, const std::string& path, const Request& request);
 
+    // As Disk::rename. If the directory has no room for the new name, it releases a large file piece by piece and tries again.
+    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to);
+
     // 0 if no file is left for that priority.
     std::uint64_t largest_bytes(Priority priority) const;
     // Whether some size has files only for essential writes, or none.

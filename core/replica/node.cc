@@ -25,11 +25,6 @@ Error unexpected(peer::Op op) {
                       std::string(peer::op_name(op)) + " does not belong on this connection");
 }
 
-// Such a node learns of a new leader late or never, because it must first save the new epoch.
-bool has_slow_disk(const ReplicaOptions& options) {
-    return options.disk && options.disk().sync_ms >= SLOW_SYNC_MS;
-}
-
 }  // namespace
 
 ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
@@ -293,16 +288,20 @@ Result<NodeId> ReplicaNode::request_transfer(std::optional<NodeId> successor) {
 
 // --- clients
 
+bool ReplicaNode::has_slow_disk() const {
+    return options_.disk && options_.disk().sync_ms >= SLOW_SYNC_MS;
+}
+
 bool ReplicaNode::is_cut_off() const {
     return !is_single() && !is_serving() &&
            (has_lost_majority_ || env_.clock.now() >= peer_heard_at_ + CUT_OFF_SILENCE ||
-            (has_slow_disk(options_) && !tracker_.reachable(false)));
+            (has_slow_disk() && !tracker_.reachable(false)));
 }
 
 void ReplicaNode::await_leader(Fiber& fiber, MonoTime deadline) {
     // A node that is stopping will not hear of one.
     while (!signal_.is_stopping() && !is_serving() && !tracker_.reachable(is_serving()) &&
-           !has_lost_majority_ && !has_slow_disk(options_)) {
+           !has_lost_majority_ && !has_slow_disk()) {
         const MonoTime until = std::min(deadline, tracker_.expected_by());
         if (until <= env_.clock.now()) return;
         if (signal_.wait(fiber, until).is(ErrorCode::CANCELLED)) return;

@@ -115,7 +115,9 @@ class ReplicaNode final : public peer::PeerHandler,
     // A cluster of one: a PUB is acknowledged as LOCAL.
     bool is_single() const { return options_.is_single(); }
     ReplicaStatus status() const;
-    // It does not serve, and has heard from no peer for some time, so clients should ask another node.
+    // It then learns of a new leader or of new metadata late or never, because it must save them first.
+    bool has_slow_disk() const;
+    // It does not serve, and has heard from no peer for some time or has a slow disk and no leader. Clients should ask another node.
     bool is_cut_off() const;
     // The same, of a leader's office alone: cheap enough to be asked at every turn of a simulated cluster.
     std::optional<OfficeHeld> office_held() const;

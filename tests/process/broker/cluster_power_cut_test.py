@@ -24,7 +24,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import reused_journal
 from local_cluster import LocalCluster, wait_until
-from loop_volume import LoopVolume, cut_power
+from loop_volume import LoopVolume, cut_power, use_own_mounts
 
 SKIPPED = 77
 # The number of partitions, the most messages in a burst, and the pause between bursts in seconds.
@@ -143,5 +143,6 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     if os.geteuid() != 0:
         sys.exit(SKIPPED)
+    use_own_mounts()
     with tempfile.TemporaryDirectory() as directory:
         run(sys.argv[1], pathlib.Path(directory), sys.argv[2], int(sys.argv[3]) if len(sys.argv) == 4 else 50)

@@ -20,7 +20,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "kafka"))
 import install_clients
 import reused_journal
 from local_broker import LocalBroker, free_ports
-from loop_volume import cut_power
+from loop_volume import cut_power, use_own_mounts
 
 SKIPPED = 77
 CODECS = ("zstd", "lz4", "gzip", "snappy")
@@ -121,5 +121,6 @@ if __name__ == "__main__":
         sys.exit(__doc__)
     if os.geteuid() != 0:
         sys.exit(SKIPPED)
+    use_own_mounts()
     with contextlib.closing(LocalBroker(sys.argv[1])) as local:
         run(local, sys.argv[2], int(sys.argv[3]) if len(sys.argv) == 4 else 4)

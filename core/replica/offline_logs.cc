@@ -98,7 +98,7 @@ Result<void> OfflineLogs::merge(Fiber& fiber, PartitionKey key, Merge& attempts)
     SurvivorSources sources{logs_, requests_, store_.promised_epoch(), {}};
     for (const NodeId node : options_.other_nodes())
         sources.peers.push_back({node});
-    const Result<void> merged = mend_damaged_part(fiber, sources, key, nullptr);
+    Result<void> merged = mend_damaged_part(fiber, sources, key, nullptr);
     if (merged.ok()) {
         env_.log.info("replicas_merged", {{"log", log_name(key)}});
         attempts = {};

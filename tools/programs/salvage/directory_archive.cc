@@ -81,7 +81,8 @@ class DirectoryArchiver {
         if (log.last == Sequence(0)) return {};
         manifest_.leader_epoch = std::max(manifest_.leader_epoch, survey.end().leader_epoch);
         manifest_.taken_unix_ms = std::max(manifest_.taken_unix_ms, survey.newest_unix_ms());
-        PlannedLog& planned = planned_.emplace_back(log, content_of(topic), start_of(survey));
+        PlannedLog& planned =
+            planned_.emplace_back(PlannedLog{log, content_of(topic), start_of(survey), {}});
         for (const Hole& hole : survey.holes()) {
             if (hole.last > log.trimmed) planned.holes.push_back(hole);
         }

@@ -15,8 +15,8 @@ Result<GroupPositions> GroupPositions::read(Fiber& fiber, const DataDirectory& d
     for (auto number = catalog.ledger().first; number <= catalog.ledger().last; ++number)
         MORTAR_TRY(positions.read_log(fiber, directory, ledger_log(number)));
     for (const auto& [group_id, group] : catalog.groups()) {
-        for (std::uint16_t i = 0; i < group.start_after.size(); ++i)
-            positions.note_reached({group.topic_id, PartitionIndex(i)},
+        for (std::size_t i = 0; i < group.start_after.size(); ++i)
+            positions.note_reached({group.topic_id, PartitionIndex(static_cast<std::uint16_t>(i))},
                                    group.start_after[i].next());
     }
     for (const auto& [key, cursor] : positions.cursors_) {

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ranges>
 #include <tuple>
 #include <vector>
 
@@ -22,10 +21,11 @@ bool is_permission(const peer::TermRecord& term) {
 }
 
 LeaderEpoch last_established(const peer::Terms& history) {
-    for (const peer::TermRecord& term : history.terms | std::views::reverse) {
-        if (term.is_established) return term.leader_epoch;
+    LeaderEpoch last;
+    for (const peer::TermRecord& term : history.terms) {
+        if (term.is_established) last = term.leader_epoch;
     }
-    return {};
+    return last;
 }
 
 // A missing or corrupt history only forgets old terms.

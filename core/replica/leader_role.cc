@@ -340,7 +340,10 @@ void LeaderRole::watch_links() {
     const MonoTime now = env_.clock.now();
     // The followers can elect another leader only if both run.
     const bool is_heard = holds_lease() && is_connected_to_all();
-    links_.on_look(is_heard && !(is_serving() && is_writable()), now);
+    // A log that both followers have postponed commits nothing either.
+    const bool commits_all = is_serving() && is_writable() &&
+                             !std::ranges::all_of(followers(), &FollowerStatus::needs_repair);
+    links_.on_look(is_heard && !commits_all, now);
     const auto is_broken = [&](NodeId node) {
         return links_.is_broken(node, peers_->channel(node, peer::Lane::BULK) != nullptr, now);
     };

@@ -1,5 +1,6 @@
 #include "core/replica/log_repair.h"
 
+#include <algorithm>
 #include <string>
 
 #include "core/env/raise_alarm.h"
@@ -146,8 +147,17 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
         source.end =
             MORTAR_TRY(requests_->epoch_end(fiber, leader, leader_epoch, key, leader_epoch));
     }
+    if (without_space_.contains(key)) {
+        const Sequence committed =
+            MORTAR_TRY(requests_->commit_seq(fiber, leader, leader_epoch, key));
+        without_space_[key] = committed < base_of(key).last;
+    }
     const Result<void> made = caretaker_.make_level(fiber, key, source);
-    if (made.is(ErrorCode::STORAGE_HIGH_WATERMARK)) MORTAR_TRY(learn_commit(fiber, key, source));
+    without_space_.erase(key);
+    if (made.is(ErrorCode::STORAGE_HIGH_WATERMARK)) {
+        without_space_[key] = false;
+        MORTAR_TRY(learn_commit(fiber, key, source));
+    }
     MORTAR_TRY(made);
     // Whatever it had lost, it now holds all that it can have confirmed.
     const ReplicatedLog* log = logs_.find(key);
@@ -157,6 +167,10 @@ Result<void> LogRepair::reconcile_excluded(Fiber& fiber, PartitionKey key) {
     excluded_.erase(key);
     follower_.take_again(key);
     return forgotten;
+}
+
+bool LogRepair::is_awaited_without_space() const {
+    return std::ranges::any_of(without_space_, [](const auto& each) { return each.second; });
 }
 
 // A node trims only what it knows to be committed, and no APPEND tells it that of an excluded log. An intact log whose fetch was
@@ -227,6 +241,7 @@ bool LogRepair::may_be_old_copy(PartitionKey key) const {
 void LogRepair::set_excluded(std::set<PartitionKey> keys) {
     MORTAR_ASSERT(!keys.contains(METADATA_LOG));
     excluded_ = std::move(keys);
+    without_space_.clear();
 }
 
 // The mark keeps an election from treating the log as part of what this node has installed.

@@ -46,7 +46,12 @@ class LogRepair {
     void set_excluded(std::set<PartitionKey> keys);
     // Reconciling this log failed with that error. OK if the installation may go on without the log.
     Result<void> mark_for_exclusion(Fiber& fiber, PartitionKey key, const Error& error);
-    void on_retired(PartitionKey key) { excluded_.erase(key); }
+    void on_retired(PartitionKey key) {
+        excluded_.erase(key);
+        without_space_.erase(key);
+    }
+    // The leader cannot commit what it inherited of a log, for which this node's disk is too full.
+    bool is_awaited_without_space() const;
 
     // Where the leader's logs ended when its epoch began. An installed node has synced that much.
     void set_base(std::map<PartitionKey, LogEnd> base) { base_ = std::move(base); }
@@ -75,6 +80,8 @@ class LogRepair {
 
     std::set<PartitionKey> excluded_;
     std::map<PartitionKey, LogEnd> base_;
+    // Excluded logs that did not fit on the disk, and whether the leader waits for them.
+    std::map<PartitionKey, bool> without_space_;
 };
 
 }  // namespace mortar

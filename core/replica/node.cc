@@ -377,7 +377,8 @@ void ReplicaNode::on_space_sampled(const SpaceSample& space) {
 
 // A new leader first gets some time to find its majority in the other follower.
 bool ReplicaNode::is_fetch_needed() const {
-    if (std::holds_alternative<CandidateRole>(role_)) return true;
+    if (std::holds_alternative<CandidateRole>(role_) || repair_.is_awaited_without_space())
+        return true;
     const std::optional<KnownLeader>& known = tracker_.last_known();
     return !(known && known->is_serving) &&
            env_.clock.now() >= tracker_.election_seen_at() + LEADER_HOPE;

@@ -23,7 +23,7 @@ struct SpaceSample {
 
 class SpaceBudget {
   public:
-    // is_needed: no leader serves, so the cluster may be waiting for this node's fetch. sample_soon may be null.
+    // is_needed: the cluster may be waiting for this node's fetch. sample_soon may be null.
     SpaceBudget(std::function<bool()> is_needed, std::function<void()> sample_soon)
         : is_needed_(std::move(is_needed)), sample_soon_(std::move(sample_soon)) {}
 

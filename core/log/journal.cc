@@ -259,7 +259,7 @@ void Journal::commit_round(Fiber& fiber) {
     });
     stats_.round_syncs.add(env_.clock.now() - began_at);
     // A new file may have preallocated space, so the records get one more round.
-    is_repeating_round_ = is_space_kept_ && written.is(ErrorCode::NO_SPACE) && !is_repeating_round_;
+    is_repeating_round_ = is_space_kept_ && file_->found_no_space() && !is_repeating_round_;
     for (const Taken& taken : round_) {
         if (taken.link == nullptr) continue;
         taken.link->is_in_round_ = false;

@@ -107,10 +107,14 @@ Result<void> JournalFile::write(Fiber& fiber, std::size_t sections_bytes,
     MORTAR_ASSERT(!is_broken_ && writer_->unflushed_bytes() == 0);
     Result<void> written = append_and_sync(fiber, sections_bytes, fill);
     is_broken_ = !written.ok();
-    const std::optional<Error>& failure = writer_->failure();
-    is_replaceable_ = failure && failure->code == ErrorCode::NO_SPACE && !head_.is_reused &&
-                      end_offset_ == head_.first_round_offset();
+    is_replaceable_ =
+        found_no_space() && !head_.is_reused && end_offset_ == head_.first_round_offset();
     return written;
+}
+
+bool JournalFile::found_no_space() const {
+    const std::optional<Error>& failure = writer_->failure();
+    return failure && failure->code == ErrorCode::NO_SPACE;
 }
 
 Result<void> JournalFile::append_and_sync(Fiber& fiber, std::size_t sections_bytes,

@@ -28,6 +28,8 @@ class JournalFile {
     // With what a reused file still holds after its rounds.
     std::uint64_t disk_bytes() const { return std::max(end_offset_, reused_bytes_); }
     bool is_broken() const { return is_broken_; }
+    // The last round failed for lack of space. Its own error only says that the writer has closed.
+    bool found_no_space() const;
     bool has_blocks() const { return head_.has_blocks; }
     // From the next roll on.
     void use_blocks(bool wants_blocks) { wants_blocks_ = wants_blocks; }

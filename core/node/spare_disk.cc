@@ -18,7 +18,8 @@ namespace {
 // With less free space, a new log file would soon refuse a record.
 constexpr std::uint64_t METADATA_LOG_FREE_BYTES_MIN = 1u << 20;
 constexpr std::uint64_t JOURNAL_FREE_BYTES_MIN = KEPT_FROM_UPKEEP_BYTES + (256u << 10);
-constexpr std::uint64_t NEW_LOG_ROOM_BYTES = 32u << 10;
+// With more, a log that fits in a medium spare file would take one of the few large ones, which starts need.
+constexpr std::uint64_t NEW_LOG_ROOM_BYTES = 8u << 10;
 
 // Each of these is a temporary file, which its writer empties, writes from the start, syncs and renames.
 std::optional<SpareUse> spare_use_of(std::string_view path) {

@@ -45,8 +45,7 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
         return result;
     }
     if (request.action == wire::ManageAction::TRANSFER_LEADERSHIP) {
-        const auto wanted =
-            request.successor == NodeId(0) ? std::nullopt : std::optional(request.successor);
+        const auto wanted = request.fields == 0 ? std::nullopt : std::optional(request.successor);
         managed.kept_count = MORTAR_TRY(replica_.request_transfer(wanted)).value;
         managed.removed_count = replica_.node_id().value;
         managed.format = metadata_.catalog().format();

@@ -225,7 +225,7 @@ struct Manage {
     PartitionIndex partition = {};
     Sequence lost_through = {};
     TopicSettings settings = {};  // for CONFIGURE; an empty value restores the default
-    NodeId successor = {};        // for TRANSFER_LEADERSHIP; 0 lets the leader choose
+    NodeId successor = {};        // for TRANSFER_LEADERSHIP, if fields is 1
 };
 // After TRANSFER_LEADERSHIP, removed_count is the id of the leader that responds, and kept_count that of its successor.
 struct ManageResult {

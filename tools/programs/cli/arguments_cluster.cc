@@ -35,10 +35,11 @@ void add_leader_transfer(cmdline::App& leader, Invocation& invocation) {
     LeaderTransfer& arguments =
         bind_command(command, invocation, Access::DESTRUCTIVE, leader_transfer);
     command
-        .add_option("--to", arguments.node_id,
-                    "node that takes over; default: the follower in sync that leader_priority "
-                    "prefers")
-        ->range(1, UINT16_MAX);
+        .add_option_function(
+            "--to", [&arguments](int id) { arguments.node_id = static_cast<std::uint16_t>(id); },
+            "node that takes over; default: the follower in sync that leader_priority "
+            "prefers")
+        ->range(0, UINT16_MAX);
     set_examples(command,
                  "  mortarmq leader transfer\n"
                  "  mortarmq leader transfer --to 3\n"

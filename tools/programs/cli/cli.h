@@ -194,7 +194,7 @@ int top(Fiber& fiber, Session& session, const Top& arguments);
 // columns: leader_id leader_epoch quorum_state
 int leader_get(Fiber& fiber, Session& session);
 struct LeaderTransfer {
-    std::uint16_t node_id = 0;  // 0: the leader chooses
+    std::optional<std::uint16_t> node_id;  // otherwise the leader chooses
 };
 // columns: result leader_id
 int leader_transfer(Fiber& fiber, Session& session, const LeaderTransfer& arguments);

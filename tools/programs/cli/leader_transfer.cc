@@ -29,13 +29,15 @@ int leader_transfer(Fiber& fiber, Session& session, const LeaderTransfer& argume
     return with_link(fiber, session, [&](client::Link& link) {
         const MonoTime deadline = session.connect_deadline();
         wire::Manage request{.action = wire::ManageAction::TRANSFER_LEADERSHIP,
-                             .successor = NodeId(arguments.node_id)};
+                             .fields = arguments.node_id.has_value(),
+                             .successor = NodeId(arguments.node_id.value_or(0))};
         // The request is repeated until the successor itself responds to it.
         for (bool is_first = true;; is_first = false) {
             const Result<wire::ManageResult> result =
                 client::manage(fiber, session.env, link, {}, request, deadline);
             if (!result.ok()) return report_failure(result.error());
             const std::uint64_t leader = result->removed_count;
+            request.fields = 1;
             request.successor = NodeId(static_cast<std::uint16_t>(result->kept_count));
             if (leader == request.successor.value) {
                 const nlohmann::ordered_json row = {

@@ -577,7 +577,7 @@ constexpr Key KEYS[] = {
         "group_members_max", "members of one group, 1..1024; storage format 1 allows 10 at most",
         "1..1024", 1, 1024),
     number_key<&Config::memory_max_bytes>(
-        "memory_max_bytes", "memory that the node stays within, 512 MiB..1 TiB",
+        "memory_max_bytes", "memory for receiving, storing and delivering messages, 512 MiB..1 TiB",
         "536870912..1099511627776", MEMORY_BYTES_MIN, MEMORY_BYTES_MAX),
     number_key<&Config::compaction_memory_bytes>(
         "compaction_memory_bytes",

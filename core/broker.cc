@@ -123,13 +123,13 @@ struct BrokerParts {
                replica->status().leader.has_value();
     }
 
-    void on_space_sampled(SpaceSample sample) {
+    void on_space_sampled(SpaceSample space) {
         // The reserve file is released below this, and another program may take that space at any moment.
         const bool is_full =
             reserving_disk.is_enabled() && monitor->space()->free_bytes < RESERVE_BYTES_DEFAULT;
         storage.journal().set_disk_full(is_full);
-        if (is_full) sample.preallocated_bytes = disk.preallocated_journal_bytes();
-        replica->on_space_sampled(sample);
+        if (is_full) space.preallocated_bytes = disk.preallocated_journal_bytes();
+        replica->on_space_sampled(space);
     }
 
     bool is_disk_exhausted() const {

@@ -40,7 +40,8 @@ class BrokerCluster : public testing::ClusterWorld {
         ASSERT_TRUE(run_until([&] { return is_declared; }, seconds(5)));
     }
     // The last record of its newest metadata log.
-    void rot_metadata(std::size_t i) {
+    // With a text, the bit is flipped where that last occurs, and not in the END mark behind the last record.
+    void rot_metadata(std::size_t i, std::string_view text = {}) {
         std::string newest;
         std::uint64_t last = 0;
         for (const std::string& path : nodes[i]->disk().durable_files("metadata")) {
@@ -49,7 +50,8 @@ class BrokerCluster : public testing::ClusterWorld {
             const auto end = std::find_if(bytes.rbegin(), bytes.rend(),
                                           [](std::byte byte) { return byte != std::byte{0}; });
             newest = path;
-            last = static_cast<std::uint64_t>(bytes.rend() - end) - 1;
+            last = text.empty() ? static_cast<std::uint64_t>(bytes.rend() - end) - 1
+                                : as_string_view(bytes).rfind(text);
         }
         ASSERT_GT(last, 512u) << newest;
         ASSERT_TRUE(nodes[i]->disk().flip_bit(newest, last, 0));
@@ -224,10 +226,10 @@ TEST_F(BrokerCluster, F6_mixed_speaks_the_lower_version_and_names_both) {
     ASSERT_TRUE(install(2, 1));
     for (const char* peer : {"peer=0", "peer=1"}) {
         EXPECT_EQ(count_lines("peer_version_differs " + std::string(peer) +
-                              " own_version=1 peer_version=6 spoken_version=1"),
+                              " own_version=1 peer_version=7 spoken_version=1"),
                   1u);
     }
-    EXPECT_EQ(count_lines("peer_version_differs peer=2 own_version=6 peer_version=1 "
+    EXPECT_EQ(count_lines("peer_version_differs peer=2 own_version=7 peer_version=1 "
                           "spoken_version=1"),
               2u);
     // Now nobody else confirms what the leader writes.
@@ -252,7 +254,7 @@ TEST_F(BrokerCluster, metadata_that_lost_its_last_record_elects_nobody_without_t
     ASSERT_NE(brokers[1]->catalog().find_topic("orders"), nullptr);
     kill(0);
     kill(1);
-    rot_metadata(1);
+    rot_metadata(1, "orders");
     restart(1);
     restart(2);
     world.run_for(seconds(10));

@@ -239,12 +239,14 @@ TEST(Contract, G5_a_clean_leave_hands_over_uncounted_and_at_once) {
     bench.publish_many(3, partition.value);
     team.run_for(milliseconds(20));
     ASSERT_EQ(leaver.got.size(), 3u);
+    const Member& heir = *team.all[0];
+    // If it joined first, it has given up a partition for the other member.
+    const auto revoked_count = heir.count(wire::NoticeKind::REVOKE);
     leaver.leave();
     team.run_for(milliseconds(50));
     EXPECT_TRUE(leaver.errors.empty());
-    const Member& heir = *team.all[0];
     EXPECT_EQ(heir.owned.size(), 2u);
-    EXPECT_EQ(heir.count(wire::NoticeKind::REVOKE), 0u);
+    EXPECT_EQ(heir.count(wire::NoticeKind::REVOKE), revoked_count);
     ASSERT_EQ(heir.got.size(), 3u) << "no backoff: nothing has failed";
     EXPECT_EQ(heir.got[0].sequence, Sequence(1));
 }

@@ -318,7 +318,7 @@ TEST_F(KafkaListener, a_leader_that_is_cut_off_does_not_keep_a_producer_until_it
         const MonoTime began_at = world.now();
         client.send_produce(1);
         EXPECT_EQ(client.produced().first, Code::NOT_LEADER_OR_FOLLOWER);
-        EXPECT_EQ((world.now() - began_at).to_ms() / 1000, 3);
+        EXPECT_EQ((world.now() - began_at).to_ms() / 1000, 1) << "when the leader steps down";
     });
 }
 

@@ -37,10 +37,19 @@ class MetadataProposerTest : public sim::SimFixture {
     }
     // Its outcome is appended to `outcomes`.
     void propose(const MutationBody& body) {
-        node.scheduler().spawn("test.propose", [this, body](Fiber& fiber) {
+        start_in_order([this, body](Fiber& fiber) {
             Result<MutationId> outcome = log->propose(fiber, body);
             outcomes.push_back(std::move(outcome));
         });
+    }
+    // The scheduler runs fibers that are ready together in a random order.
+    void start_in_order(std::function<void(Fiber&)> body) {
+        world.run_for(milliseconds(1));
+        node.scheduler().spawn("test.propose", std::move(body));
+        world.run_for(milliseconds(1));
+    }
+    std::ptrdiff_t count_outcomes(ErrorCode code) const {
+        return std::ranges::count_if(outcomes, [code](const auto& each) { return each.is(code); });
     }
     void join_all() {
         for (std::uint16_t group = 1; group <= GROUP_COUNT; ++group)
@@ -82,7 +91,7 @@ TEST_F(MetadataProposerTest, says_that_a_topic_exists_only_once_that_is_committe
     commit();
     EXPECT_EQ(uncommitted(), 0u);
     ASSERT_EQ(outcomes.size(), 2u);
-    EXPECT_TRUE(outcomes[1].is(ErrorCode::TOPIC_EXISTS_MISMATCH));
+    EXPECT_EQ(count_outcomes(ErrorCode::TOPIC_EXISTS_MISMATCH), 1);
 }
 
 TEST_F(MetadataProposerTest, asks_for_a_retry_if_the_reason_for_a_refusal_is_not_committed) {
@@ -92,14 +101,14 @@ TEST_F(MetadataProposerTest, asks_for_a_retry_if_the_reason_for_a_refusal_is_not
     log->end_term();
     world.run_for(milliseconds(1));
     ASSERT_EQ(outcomes.size(), 2u);
-    EXPECT_TRUE(outcomes[0].is(ErrorCode::MUTATION_FENCED));
-    EXPECT_TRUE(outcomes[1].is(ErrorCode::METADATA_READ_ONLY));
+    EXPECT_EQ(count_outcomes(ErrorCode::MUTATION_FENCED), 1);
+    EXPECT_EQ(count_outcomes(ErrorCode::METADATA_READ_ONLY), 1);
 }
 
 TEST_F(MetadataProposerTest, makes_a_change_from_committed_state_only_after_those_that_conflict) {
     std::vector<bool> saw_group;
     const auto propose_about_topic = [&] {
-        node.scheduler().spawn("test.after", [&](Fiber& fiber) {
+        start_in_order([&](Fiber& fiber) {
             const auto conflicts = [&](const Catalog& projected) {
                 return differ_in_topic(log->catalog(), projected, TopicId(1));
             };

@@ -22,7 +22,7 @@ class Skipped(ClusterCase):
 
     def test_a_group_that_starts_at_the_end_settles_nothing(self):
         self.produce("t", 1000)
-        self.cli("consume", "t", "--group", "peek", "--from", "latest", "--no-ack", "--timeout", "1")
+        self.cli("consume", "t", "--group", "peek", "--from", "latest", "--no-ack", "--timeout", "5")
         self.expect_skipped(0)
         self.cli("topics", "describe", "t", says="none has settled them")
         self.assertTrue(self.cli("topics", "list", "--wide").endswith("\t(skipped)\n"))

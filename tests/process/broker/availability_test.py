@@ -198,8 +198,13 @@ class Backlog(AvailabilityCase):
             return answers == {node: (503, reason) for node, reason in reasons.items()}
 
         wait_until(all_give_their_reasons, "the reasons of all nodes")
-        code, _, body = behind.request("/healthz")
-        self.assertEqual((code, json.loads(body)["status"]), (200, "soft"))
+
+        def is_soft():
+            code, _, body = behind.request("/healthz")
+            self.assertEqual(code, 200)
+            return json.loads(body)["status"] == "soft"
+
+        wait_until(is_soft, "the node to be more than a second behind")
         self.cluster.shape_links()
         self.wait_until_ready()
 

@@ -4,6 +4,7 @@
 usage: second_faults_test.py BIN_DIRECTORY HOLD_WRITES_LIBRARY [TEST...]
 """
 import contextlib
+import re
 import shutil
 import subprocess
 import sys
@@ -264,7 +265,8 @@ class FullJournal(SmallDiskTest):
         leader = wait_until(self.cluster.leader, "a node leads")
         self.cluster.kill(leader)
         wait_until(lambda: self.free_bytes() < RESERVE_BYTES_MIN, "the follower uses its reserve")
-        wait_until(lambda: "too full to fetch" in self.full.status().get("trouble", ""), "it says why there is no leader")
+        wait_until(self.cluster.leader, "the other node leads")
+        wait_until(lambda: re.search("log_not_caught_up .*too full to fetch", self.full.log()), "it says why it does not catch up")
         # A clean shutdown writes the journal back.
         self.full.process.terminate()
         self.full.process.wait()

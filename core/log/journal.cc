@@ -273,7 +273,7 @@ void Journal::commit_round(Fiber& fiber) {
     }
     round_.clear();
     progress_.notify_all();
-    // After a failure the logs write their segments.
+    // If the roll fails too, the next round makes the logs write their segments.
     if (is_repeating_round_) (void)roll(fiber);
     cleaner_->on_round();
 }

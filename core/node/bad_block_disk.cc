@@ -74,7 +74,7 @@ class BadBlockDisk::RetryingFile final : public File {
              std::span(*entries).last(std::min(entries->size(), PROBED_FILE_COUNT_MAX))) {
             if (entry.is_folder || entry.size_bytes == 0) continue;
             const auto file =
-                disk_.disk_.open(fiber, join_path(directory, entry.name), OpenMode::READ);
+                disk_.wrapped().open(fiber, join_path(directory, entry.name), OpenMode::READ);
             std::byte byte{};
             for (const std::uint64_t at : {std::uint64_t{0}, entry.size_bytes - 1}) {
                 if (file.ok() && (*file)->read_at(fiber, at, {&byte, 1}).ok()) return true;
@@ -110,11 +110,11 @@ class BadBlockDisk::RetryingFile final : public File {
 };
 
 BadBlockDisk::BadBlockDisk(Env& env, Disk& disk, MayGiveUp may_give_up)
-    : env_(env), disk_(disk), may_give_up_(std::move(may_give_up)) {}
+    : ForwardingDisk(disk), env_(env), may_give_up_(std::move(may_give_up)) {}
 
 Result<std::unique_ptr<File>> BadBlockDisk::open(Fiber& fiber, const std::string& path,
                                                  OpenMode mode) {
-    std::unique_ptr<File> file = MORTAR_TRY(disk_.open(fiber, path, mode));
+    std::unique_ptr<File> file = MORTAR_TRY(wrapped().open(fiber, path, mode));
     file = std::make_unique<RetryingFile>(*this, std::move(file), path);
     return file;
 }

@@ -8,9 +8,9 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "core/env/env.h"
+#include "core/node/forwarding_disk.h"
 
 namespace mortar {
 
@@ -18,7 +18,7 @@ inline constexpr int READ_RETRY_COUNT = 3;
 inline constexpr Duration READ_RETRY_PAUSE = milliseconds(100);
 inline constexpr std::byte BAD_BLOCK_FILLER{0xFF};
 
-class BadBlockDisk final : public Disk {
+class BadBlockDisk final : public ForwardingDisk {
   public:
     using MayGiveUp = std::function<bool(const std::string& path)>;
     BadBlockDisk(Env& env, Disk& disk, MayGiveUp may_give_up);
@@ -28,31 +28,11 @@ class BadBlockDisk final : public Disk {
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
-    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override {
-        return disk_.rename(fiber, from, to);
-    }
-    Result<void> remove(Fiber& fiber, const std::string& path) override {
-        return disk_.remove(fiber, path);
-    }
-    Result<std::vector<DirEntry>> list(Fiber& fiber, const std::string& folder) override {
-        return disk_.list(fiber, folder);
-    }
-    Result<void> make_folders(Fiber& fiber, const std::string& folder) override {
-        return disk_.make_folders(fiber, folder);
-    }
-    Result<void> sync_folder(Fiber& fiber, const std::string& folder) override {
-        return disk_.sync_folder(fiber, folder);
-    }
-    Result<DiskSpace> space(Fiber& fiber) override { return disk_.space(fiber); }
-    Result<std::unique_ptr<DiskLock>> lock(Fiber& fiber, const std::string& path) override {
-        return disk_.lock(fiber, path);
-    }
 
   private:
     class RetryingFile;
 
     Env& env_;
-    Disk& disk_;
     MayGiveUp may_give_up_;
     MonoTime failed_until_{};
     MonoTime quiet_until_{};  // the log

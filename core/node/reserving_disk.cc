@@ -95,7 +95,7 @@ class ReservingDisk::LogFile final : public File {
 
 // A running node releases half of its reserve file.
 ReservingDisk::ReservingDisk(Disk& disk, std::uint64_t reserve_bytes)
-    : disk_(disk), is_enabled_(reserve_bytes / 2 > KEPT_FROM_MESSAGES_BYTES) {}
+    : ForwardingDisk(disk), is_enabled_(reserve_bytes / 2 > KEPT_FROM_MESSAGES_BYTES) {}
 
 Result<std::unique_ptr<File>> ReservingDisk::open(Fiber& fiber, const std::string& path,
                                                   OpenMode mode) {
@@ -103,7 +103,7 @@ Result<std::unique_ptr<File>> ReservingDisk::open(Fiber& fiber, const std::strin
         is_enabled_ && mode == OpenMode::CREATE && path.starts_with("topics/") ? 1 : 0;
     if (inodes > 0) MORTAR_TRY(check_inodes(fiber, path));
     inodes_.begun += inodes;
-    Result<std::unique_ptr<File>> opened = disk_.open(fiber, path, mode);
+    Result<std::unique_ptr<File>> opened = wrapped().open(fiber, path, mode);
     inodes_.ended += inodes;
     std::unique_ptr<File> file = MORTAR_TRY(std::move(opened));
     if (is_enabled_ && mode != OpenMode::READ && log_file_kind(path) != LogFileKind::OTHER)
@@ -113,13 +113,13 @@ Result<std::unique_ptr<File>> ReservingDisk::open(Fiber& fiber, const std::strin
 
 Result<void> ReservingDisk::make_folders(Fiber& fiber, const std::string& folder) {
     if (!is_enabled_ || !folder.starts_with("topics/") || is_of_ledger(folder))
-        return disk_.make_folders(fiber, folder);
+        return wrapped().make_folders(fiber, folder);
     Result<void> room = check_room(fiber, BLOCK_BYTES + KEPT_FROM_DIRECTORIES_BYTES);
     if (room.ok()) room = check_inodes(fiber, folder);
-    if (!room.ok()) return disk_.list(fiber, folder).ok() ? Result<void>() : room;
+    if (!room.ok()) return wrapped().list(fiber, folder).ok() ? Result<void>() : room;
     bytes_.begun += BLOCK_BYTES;
     ++inodes_.begun;
-    Result<void> made = disk_.make_folders(fiber, folder);
+    Result<void> made = wrapped().make_folders(fiber, folder);
     bytes_.ended += BLOCK_BYTES;
     ++inodes_.ended;
     return made;
@@ -129,7 +129,7 @@ Result<DiskSpace> ReservingDisk::space(Fiber& fiber) {
     // Only these are certainly part of the sample.
     const std::uint64_t ended_bytes = bytes_.ended;
     const std::uint64_t ended_inodes = inodes_.ended;
-    const DiskSpace space = MORTAR_TRY(disk_.space(fiber));
+    const DiskSpace space = MORTAR_TRY(wrapped().space(fiber));
     bytes_.full_at = ended_bytes + std::min(space.free_bytes, UINT64_MAX - ended_bytes);
     inodes_.full_at = ended_inodes + std::min(space.free_inodes, UINT64_MAX - ended_inodes);
     return space;

@@ -6,13 +6,12 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
-#include "core/env/disk.h"
+#include "core/node/forwarding_disk.h"
 
 namespace mortar {
 
-class ReservingDisk final : public Disk {
+class ReservingDisk final : public ForwardingDisk {
   public:
     // reserve_bytes: the size of the node's reserve file. One that could not provide the kept space turns this off.
     ReservingDisk(Disk& disk, std::uint64_t reserve_bytes);
@@ -23,22 +22,6 @@ class ReservingDisk final : public Disk {
     Result<void> make_folders(Fiber& fiber, const std::string& folder) override;
     // Other programs' writes are noticed only here, so call it regularly.
     Result<DiskSpace> space(Fiber& fiber) override;
-
-    Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override {
-        return disk_.rename(fiber, from, to);
-    }
-    Result<void> remove(Fiber& fiber, const std::string& path) override {
-        return disk_.remove(fiber, path);
-    }
-    Result<std::vector<DirEntry>> list(Fiber& fiber, const std::string& folder) override {
-        return disk_.list(fiber, folder);
-    }
-    Result<void> sync_folder(Fiber& fiber, const std::string& folder) override {
-        return disk_.sync_folder(fiber, folder);
-    }
-    Result<std::unique_ptr<DiskLock>> lock(Fiber& fiber, const std::string& path) override {
-        return disk_.lock(fiber, path);
-    }
 
   private:
     class LogFile;
@@ -54,7 +37,6 @@ class ReservingDisk final : public Disk {
     Result<void> check_room(Fiber& fiber, std::uint64_t bytes);
     Result<void> check_inodes(Fiber& fiber, const std::string& path);
 
-    Disk& disk_;
     bool is_enabled_;
     std::uint64_t start_bytes_ = 0;  // written without a check
     Usage bytes_;

@@ -154,7 +154,7 @@ class SpareDisk::NewFile final : public File {
         if (taken.is(ErrorCode::NO_SPACE)) return taken.error();
         // Also after an error, the path may no longer lead to the file that was open.
         file_ = taken.ok() ? disk_.unguarded_.open(fiber, path_, OpenMode::READ_WRITE)
-                           : disk_.disk_.open(fiber, path_, OpenMode::CREATE);
+                           : disk_.wrapped().open(fiber, path_, OpenMode::CREATE);
         File* const target = MORTAR_TRY(file());
         if (!taken.ok()) {
             MORTAR_TRY(target->truncate(fiber, 0));
@@ -187,7 +187,7 @@ class SpareDisk::NewFile final : public File {
 
 Result<std::unique_ptr<File>> SpareDisk::open(Fiber& fiber, const std::string& path,
                                               OpenMode mode) {
-    Result<std::unique_ptr<File>> opened = disk_.open(fiber, path, mode);
+    Result<std::unique_ptr<File>> opened = wrapped().open(fiber, path, mode);
     const std::optional<SpareUse> use =
         mode == OpenMode::CREATE ? spare_use_of(path) : std::nullopt;
     if (!use || (!opened.ok() && !opened.is(ErrorCode::NO_SPACE))) return opened;
@@ -195,7 +195,7 @@ Result<std::unique_ptr<File>> SpareDisk::open(Fiber& fiber, const std::string& p
 }
 
 Result<void> SpareDisk::rename(Fiber& fiber, const std::string& from, const std::string& to) {
-    return spare_use_of(from) ? spares_.rename(fiber, from, to) : disk_.rename(fiber, from, to);
+    return spare_use_of(from) ? spares_.rename(fiber, from, to) : wrapped().rename(fiber, from, to);
 }
 
 std::uint64_t SpareDisk::preallocated_journal_bytes() const {

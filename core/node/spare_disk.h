@@ -9,18 +9,18 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "core/env/log.h"
+#include "core/node/forwarding_disk.h"
 #include "core/node/spare_files.h"
 
 namespace mortar {
 
-class SpareDisk final : public Disk {
+class SpareDisk final : public ForwardingDisk {
   public:
     // disk may refuse writes to keep space free. unguarded is the same disk without that, for files that have their space already.
     SpareDisk(Disk& disk, Disk& unguarded, Log& log)
-        : disk_(disk), unguarded_(unguarded), log_(log), spares_(unguarded) {}
+        : ForwardingDisk(disk), unguarded_(unguarded), log_(log), spares_(unguarded) {}
 
     SpareFiles& spares() { return spares_; }
     // How many bytes of records the journal's next round can hold without any free space.
@@ -31,22 +31,6 @@ class SpareDisk final : public Disk {
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
     Result<void> rename(Fiber& fiber, const std::string& from, const std::string& to) override;
-    Result<void> remove(Fiber& fiber, const std::string& path) override {
-        return disk_.remove(fiber, path);
-    }
-    Result<std::vector<DirEntry>> list(Fiber& fiber, const std::string& folder) override {
-        return disk_.list(fiber, folder);
-    }
-    Result<void> make_folders(Fiber& fiber, const std::string& folder) override {
-        return disk_.make_folders(fiber, folder);
-    }
-    Result<void> sync_folder(Fiber& fiber, const std::string& folder) override {
-        return disk_.sync_folder(fiber, folder);
-    }
-    Result<DiskSpace> space(Fiber& fiber) override { return disk_.space(fiber); }
-    Result<std::unique_ptr<DiskLock>> lock(Fiber& fiber, const std::string& path) override {
-        return disk_.lock(fiber, path);
-    }
 
   private:
     class NewFile;
@@ -57,7 +41,6 @@ class SpareDisk final : public Disk {
         std::uint64_t room_bytes = 0;
     };
 
-    Disk& disk_;
     Disk& unguarded_;
     Log& log_;
     SpareFiles spares_;

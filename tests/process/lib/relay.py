@@ -74,13 +74,13 @@ class Direction:
 class Relay:
     """Forwards connections from `address` to the target. A bandwidth of 0 is unlimited."""
 
-    def __init__(self, target, round_trip_ms=0, mbit_per_s=0, port=0):
-        host, _, target_port = target.rpartition(":")
-        self.target = (host, int(target_port))
+    def __init__(self, target, round_trip_ms=0, mbit_per_s=0, port=0, host="127.0.0.1"):
+        target_host, _, target_port = target.rpartition(":")
+        self.target = (target_host, int(target_port))
         self.forward, self.back = Direction(), Direction()
         self.shape(round_trip_ms, mbit_per_s)
-        self.listener = socket.create_server(("127.0.0.1", port), backlog=1024)
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.listener = socket.create_server((host, port), backlog=1024)
+        self.address = f"{host}:{self.listener.getsockname()[1]}"
         in_thread(self.accept)
 
     def shape(self, round_trip_ms=0, mbit_per_s=0):

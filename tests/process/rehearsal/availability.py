@@ -11,12 +11,12 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from apache_cluster import ApacheCluster
 from audit import Audit
 from generated_cluster import GeneratedCluster
 from lasting_faults import FAULTS, Fault
 from paced_clients import TOPIC, Application, Client, Consumer, Copier, Producer, Traffic
 
-PARTITION_COUNT = 3
 WARM_UP_S = 2
 PAUSE_S_MAX = 5
 SILENT_PAUSE_S_MAX = 15
@@ -25,7 +25,7 @@ PATIENCE_S = 150
 
 
 class Trial:
-    def __init__(self, cluster: GeneratedCluster, fault: Fault, options: argparse.Namespace) -> None:
+    def __init__(self, cluster: GeneratedCluster | ApacheCluster, fault: Fault, options: argparse.Namespace) -> None:
         self.cluster, self.fault, self.options = cluster, fault, options
         self.violations: collections.Counter[str] = collections.Counter()
         self.traffic = Traffic(cluster, Audit(self.report))
@@ -59,7 +59,7 @@ class Trial:
 
     def run(self) -> None:
         self.cluster.start()
-        self.cluster.cli("topics", "create", TOPIC, "--partitions", PARTITION_COUNT)
+        self.cluster.create_topic(TOPIC, self.options.partitions)
         try:
             self.fault.prepare()
             self.start_clients()
@@ -95,19 +95,26 @@ class Trial:
         time.sleep(self.options.seconds)
         for stuck in self.await_new_results():
             stuck.note_pause(stuck.reached)
+            self.say(f"{stuck.name} has not resumed, so its pause is longer than the table says")
             if self.has_target(stuck) and not stuck.is_running():
                 self.report(f"{stuck.name} ended", stuck.log.read_text()[-300:].strip())
-        others = [node for node in self.cluster.nodes if node is not leader]
-        if self.fault.needs_new_leader and not any(node.status().get("leader_id") == node.number for node in others):
-            self.report("no other node leads", f"node {leader.number} was the leader")
+        if self.fault.needs_new_leader and isinstance(self.cluster, GeneratedCluster):
+            others = [node for node in self.cluster.nodes if node is not leader]
+            if not any(node.status().get("leader_id") == node.number for node in others):
+                self.report("no other node leads", f"node {leader.number} was the leader")
         limit_s = self.options.pause_max or (SILENT_PAUSE_S_MAX if self.fault.is_silent else PAUSE_S_MAX)
         self.pauses = {each.name: each.longest_pause_s for each in self.applications()}
         for each in filter(self.has_target, self.applications()):
             if each.longest_pause_s > limit_s:
                 self.report(f"{each.name} paused", f"for {each.longest_pause_s:.1f} s, and the limit is {limit_s:g} s")
+        if self.options.apache_kafka:
+            # Consumers can stay with a broker that is cut off, and the audit needs them to read everything.
+            leader.kill()
 
     def has_target(self, application: Application) -> bool:
         """The default timeouts of Kafka clients decide how long they wait for a silent node, and whether their records expire."""
+        if self.options.apache_kafka:
+            return False
         return not self.fault.is_silent or application.client.library == "native" or application.client.properties == "generated"
 
     def check_records(self) -> None:
@@ -137,9 +144,15 @@ class Trial:
                 self.report("records skipped or doubled", f"by {copier.name} in partition {partition}")
 
 
+def new_cluster(root: Path, options: argparse.Namespace) -> GeneratedCluster | ApacheCluster:
+    if options.apache_kafka:
+        return ApacheCluster(options.bin.resolve(), root, options.round_trip_ms)
+    return GeneratedCluster(options.bin.resolve(), root, options.sync_ms, options.round_trip_ms)
+
+
 def run_trial(name: str, options: argparse.Namespace) -> Trial:
     root = Path(tempfile.mkdtemp(prefix="mortarmq-rehearsal-"))
-    with GeneratedCluster(options.bin.resolve(), root / name, options.sync_ms, options.round_trip_ms) as cluster:
+    with new_cluster(root / name, options) as cluster:
         trial = Trial(cluster, FAULTS[name](cluster, options), options)
         threading.excepthook = lambda failure: trial.report("a check broke down", repr(failure.exc_value))
         try:

@@ -7,6 +7,7 @@ import subprocess
 import threading
 import time
 
+from apache_cluster import ApacheCluster, Broker
 from generated_cluster import GeneratedCluster
 from local_cluster import Node, wait_until
 from relay import in_thread
@@ -21,27 +22,28 @@ class Fault:
     needs_new_leader = True
     is_silent = False  # so clients notice it only by their own timeouts
 
-    def __init__(self, cluster: GeneratedCluster, options: argparse.Namespace) -> None:
+    def __init__(self, cluster: GeneratedCluster | ApacheCluster, options: argparse.Namespace) -> None:
         self.cluster, self.options = cluster, options
         self.ended = threading.Event()
 
     def prepare(self) -> None:
         """Before the clients start."""
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         raise NotImplementedError
 
     def check(self) -> None:
         """After the clients have finished."""
 
     def follower(self) -> Node:
+        assert isinstance(self.cluster, GeneratedCluster)
         leader = self.cluster.leader()
         return next(node for node in self.cluster.nodes if node is not leader)
 
     def start_bulk_producer(self) -> "subprocess.Popen[bytes]":
-        self.cluster.cli("topics", "create", BULK_TOPIC, "--partitions", 1)
+        self.cluster.create_topic(BULK_TOPIC, 1)
         with (self.cluster.root / "bulk.log").open("w") as log:
-            return self.cluster.popen("produce", BULK_TOPIC, "--outstanding", 128, stdin=subprocess.PIPE, stderr=log)
+            return self.cluster.start_producer(BULK_TOPIC, log)
 
 
 class KilledLeader(Fault):
@@ -49,7 +51,7 @@ class KilledLeader(Fault):
 
     name, needs_new_leader = "killed-leader", False
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         leader.kill()
         time.sleep(5)
         leader.start()
@@ -60,7 +62,7 @@ class LostLeader(Fault):
 
     name = "lost-leader"
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         leader.kill()
 
 
@@ -69,7 +71,7 @@ class LostFollower(Fault):
 
     name, needs_new_leader = "lost-follower", False
 
-    def inject(self, _leader: Node) -> None:
+    def inject(self, _leader: Node | Broker) -> None:
         self.follower().kill()
 
 
@@ -78,7 +80,7 @@ class CutLeader(Fault):
 
     name = "cut-leader"
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         for ends, relay in self.cluster.relays.items():
             if leader in ends:
                 relay.cut()
@@ -99,7 +101,7 @@ class SlowLeader(Fault):
                 producer.stdin.write(BULK_LINE)
             producer.kill()
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         self.cluster.shape_links(self.options.round_trip_ms, 5, leader)
 
 
@@ -108,7 +110,8 @@ class FrozenLeader(Fault):
 
     name, is_silent = "frozen-leader", True
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
+        assert leader.process
         leader.process.send_signal(signal.SIGSTOP)
 
 
@@ -116,6 +119,7 @@ class Backlog(Fault):
     """The leader is killed while a follower catches up on --backlog-mib of another topic, at --mbit."""
 
     name = "backlog"
+    cluster: GeneratedCluster
 
     def prepare(self) -> None:
         self.line_count = round(self.options.backlog_mib * BULK_LINES_PER_MIB)
@@ -127,7 +131,7 @@ class Backlog(Fault):
                 producer.stdin.write(BULK_LINE)
         assert producer.returncode == 0, "the backlog was not written"
 
-    def inject(self, leader: Node) -> None:
+    def inject(self, leader: Node | Broker) -> None:
         self.cluster.shape_links(self.options.round_trip_ms, self.options.mbit, self.absent)
         self.absent.start()
         wait_until(lambda: self.absent.status().get("leader_id") == leader.number, "the follower")
@@ -141,3 +145,4 @@ class Backlog(Fault):
 
 
 FAULTS = {fault.name: fault for fault in (KilledLeader, LostLeader, LostFollower, CutLeader, SlowLeader, FrozenLeader, Backlog)}
+APACHE_FAULTS = [fault.name for fault in (KilledLeader, LostLeader, CutLeader, SlowLeader, FrozenLeader)]

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 
 import install_clients
+from apache_cluster import ApacheCluster
 from audit import Audit, record_id, value_of
 from generated_cluster import GeneratedCluster
 from relay import in_thread
@@ -31,11 +32,16 @@ class Client:
 class Traffic:
     """What the applications of one run share. The times are by record."""
 
-    cluster: GeneratedCluster
+    cluster: GeneratedCluster | ApacheCluster
     audit: Audit
     has_begun: threading.Event = dataclasses.field(default_factory=threading.Event)
     sent_at: dict[int, float] = dataclasses.field(default_factory=dict)
     acknowledged_at: dict[int, float] = dataclasses.field(default_factory=dict)
+
+    @property
+    def mortarmq(self) -> GeneratedCluster:
+        assert isinstance(self.cluster, GeneratedCluster)
+        return self.cluster
 
 
 class Application:
@@ -46,18 +52,23 @@ class Application:
         self.log = traffic.cluster.root / f"{self.name}.log"
         self.count, self.longest_pause_s = 0, 0.0
         self.measured_since = self.last_result_at = time.monotonic()
-        self.reached = 0.0  # when the latest of its records was sent
+        self.latest_sent_at: dict[int, float] = {}  # of its results, by partition
+
+    @property
+    def reached(self) -> float:
+        """On each partition, it has a result for a record that was sent at this time or later."""
+        return min(self.latest_sent_at.copy().values(), default=0.0)
 
     def start(self, take: Callable[..., None], command: str, *arguments: str) -> None:
         cluster, library = self.traffic.cluster, self.client.library
         with self.log.open("w") as log:
             if library == "native":
-                self.process = cluster.popen(command, TOPIC, *arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
+                self.process = self.traffic.mortarmq.popen(command, TOPIC, *arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log)
             else:
                 self.process = subprocess.Popen(
                     [*install_clients.DRIVER_COMMANDS[DRIVERS[library]](), command, cluster.bootstrap, TOPIC, *arguments,
-                     *cluster.client_settings(library, self.client.properties)],
-                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=os.environ | cluster.franz_go_login)
+                     *cluster.generated.client_settings(library, self.client.properties)],
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, env=os.environ | cluster.generated.franz_go_login)
         self.results = in_thread(self.take_results, take)
 
     def take_results(self, take: Callable[..., None]) -> None:
@@ -72,10 +83,11 @@ class Application:
         began_at = max(min(waiting_since, self.last_result_at), self.measured_since)
         self.longest_pause_s = max(self.longest_pause_s, time.monotonic() - began_at)
 
-    def note_result(self, waiting_since: float, sent_at: float) -> None:
+    def note_result(self, partition: int, waiting_since: float, sent_at: float) -> None:
         self.note_pause(waiting_since)
         self.count += 1
-        self.last_result_at, self.reached = time.monotonic(), max(self.reached, sent_at)
+        self.last_result_at = time.monotonic()
+        self.latest_sent_at[partition] = max(self.latest_sent_at.get(partition, 0.0), sent_at)
 
     def is_running(self) -> bool:
         return bool(self.results.is_alive())
@@ -113,7 +125,7 @@ class Producer(Application):
     def take(self, partition: int, offset: int, record: int) -> None:
         self.traffic.acknowledged_at[record] = time.monotonic()
         self.traffic.audit.place(partition, offset, record)
-        self.note_result(self.traffic.sent_at[record], self.traffic.sent_at[record])
+        self.note_result(partition, self.traffic.sent_at[record], self.traffic.sent_at[record])
 
     def take_native(self, partition: bytes, sequence: bytes, line_number: bytes, *_: bytes) -> None:
         self.take(int(partition), int(sequence) - 1, record_id(self.index, int(line_number) - 1))
@@ -140,7 +152,7 @@ class Consumer(Application):
         audit.read(self.name, int(partition), int(offset), value)
         if is_new:
             record = int(value.partition(b":")[0])
-            self.note_result(self.traffic.acknowledged_at.get(record, time.monotonic()), self.traffic.sent_at[record])
+            self.note_result(int(partition), self.traffic.acknowledged_at.get(record, time.monotonic()), self.traffic.sent_at[record])
 
 
 class Copier(Application):
@@ -151,8 +163,8 @@ class Copier(Application):
     def __init__(self, traffic: Traffic, client: Client) -> None:
         super().__init__(traffic, client)
         self.output = f"{client}-copy"
-        traffic.cluster.cli("topics", "create", self.output, "--partitions", 1)
-        self.start(lambda _: self.note_result(time.monotonic(), time.monotonic()), "transform", self.output)
+        traffic.cluster.create_topic(self.output, 1)
+        self.start(lambda _: self.note_result(0, time.monotonic(), time.monotonic()), "transform", self.output)
 
     def copied_records(self) -> list[int]:
-        return [int(line.partition(":")[0]) for line in self.traffic.cluster.cli("consume", self.output).splitlines()]
+        return [int(line.partition(":")[0]) for line in self.traffic.mortarmq.cli("consume", self.output).splitlines()]

@@ -13,11 +13,12 @@ import time
 from pathlib import Path
 
 sys.path[1:1] = [str(Path(__file__).resolve().parents[1] / name) for name in ("lib", "kafka")]
+import apache_cluster
 import install_clients
 from applications import KAFKA_CLIENTS
 from availability import PAUSE_S_MAX, SILENT_PAUSE_S_MAX, rehearse_faults
 from faults import OUTAGE_S, Faults
-from lasting_faults import FAULTS
+from lasting_faults import APACHE_FAULTS, FAULTS
 from monitor import MEMORY_BYTES_MAX, Monitor, leader_changes
 from paced_clients import DRIVERS
 from slow_cluster import SlowCluster, sync_library
@@ -29,6 +30,7 @@ DRAIN_S_MAX = 330
 PATIENCE_S = 90
 OVERLOAD_PAUSE_S_MAX = 30
 LACKING = 77
+CLIENTS = [*DRIVERS, "native"]
 FAULT_LIST = "\n".join(f"  {name:15}{fault.__doc__}" for name, fault in FAULTS.items())
 HELP = f"""
 Under overload, librdkafka, franz-go and native producers send as fast as they can, with retention on. They have default
@@ -43,13 +45,18 @@ settings, except for two librdkafka producers that compress, and one that is ide
 
 With --fault, each client has an idempotent producer of ten records a second, and a consumer of all records. Kafka clients use TLS,
 and either their default properties or those that `mortarmq cluster init --kafka` generates; franz-go takes its options from
-docs/kafka.md. Each fault gets a new cluster, and lasts for --seconds and then until all clients work again:
+docs/kafka.md. Each fault gets a new cluster, and lasts for --seconds and then until all clients work again on every partition:
 
 {FAULT_LIST}
 
 A pause is the time without a result, or the time that a record waits for its acknowledgement, or from then for its delivery.
 The run fails if a record is refused, lost, altered, doubled or reordered, or if a client pauses for more than {PAUSE_S_MAX} s. For a frozen
 leader the limit is {SILENT_PAUSE_S_MAX} s, and Kafka clients with default properties may pause for longer and let records expire.
+
+With --apache-kafka, the Kafka clients run against three brokers of Apache Kafka in KRaft mode, with three replicas and
+min.insync.replicas=2. The faults are {', '.join(APACHE_FAULTS)}. The brokers lead
+the partitions in turn, and the fault hits the leader of the first, which is not the active controller. --sync-ms has no effect.
+Records are audited in the same way, but pauses and expired records are only reported.
 
 Exit 0 when all holds, 1 for a violation, 2 for wrong arguments, {LACKING} when a program is missing. A failed run keeps its logs.
 
@@ -58,6 +65,7 @@ examples:
   tools/rehearsal --minutes 2 --mbit 500 --bin /opt/mortarmq/bin
   tools/rehearsal --fault all
   tools/rehearsal --fault frozen-leader --properties generated --clients java,native
+  tools/rehearsal --fault all --apache-kafka --properties default
 """
 
 
@@ -181,6 +189,22 @@ def names_from(choices):
     return parse
 
 
+def restrict_to_apache_kafka(options, refuse):
+    """A list of all faults or all clients stands for those that Apache Kafka can have."""
+    if options.fault == list(FAULTS):
+        options.fault = APACHE_FAULTS
+    if options.clients == CLIENTS:
+        options.clients = list(DRIVERS)
+    if not options.fault or not set(options.fault) <= set(APACHE_FAULTS):
+        refuse(f"--apache-kafka needs --fault, and runs only {', '.join(APACHE_FAULTS)}")
+    if "native" in options.clients:
+        refuse("the native client cannot connect to Apache Kafka: leave it out of --clients")
+    if options.transactions:
+        refuse("--transactions does not work with --apache-kafka, because the native client checks the copies")
+    if options.pause_max:
+        refuse("--pause-max does not work with --apache-kafka, whose pauses are only reported")
+
+
 def parse_options():
     parser = argparse.ArgumentParser(prog="tools/rehearsal", description=__doc__, epilog=HELP,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -194,12 +218,17 @@ def parse_options():
                         help=f"seconds that a client may pause (default: {OVERLOAD_PAUSE_S_MAX}, or the fault's limit)")
     lasting = parser.add_argument_group("lasting faults")
     lasting.add_argument("--fault", type=names_from(FAULTS), metavar="NAMES", help="faults to run in turn, with commas, or all")
-    for name, choices in (("--clients", [*DRIVERS, "native"]), ("--properties", ["default", "generated"])):
+    for name, choices in (("--clients", CLIENTS), ("--properties", ["default", "generated"])):
         lasting.add_argument(name, type=names_from(choices), default="all", metavar="NAMES", help=f"of {','.join(choices)} (default: all)")
     lasting.add_argument("--transactions", action="store_true", help="each Kafka client also copies the records in transactions")
+    lasting.add_argument("--apache-kafka", action="store_true", help="run the Kafka clients against Apache Kafka instead")
+    lasting.add_argument("--partitions", type=int, choices=(1, 2, 3), default=3, metavar="N", help="of the topic, at most 3 (default: 3)")
     lasting.add_argument("--seconds", type=positive, default=20, metavar="N", help="least duration of a fault (default: 20)")
     lasting.add_argument("--backlog-mib", type=positive, default=2048, metavar="N", help="size of the backlog (default: 2048)")
-    return parser.parse_args()
+    options = parser.parse_args()
+    if options.apache_kafka:
+        restrict_to_apache_kafka(options, parser.error)
+    return options
 
 
 def prepare(programs, drivers):
@@ -216,6 +245,8 @@ def main():
     try:
         prepare(options.bin, [DRIVERS[name] for name in options.clients if name != "native"] if options.fault
                 else [driver for driver, _ in KAFKA_CLIENTS.values()])
+        if options.apache_kafka:
+            apache_cluster.install()
     except (FileNotFoundError, install_clients.Unavailable, install_clients.Missing) as reason:
         print(reason, file=sys.stderr)
         return LACKING

@@ -18,6 +18,7 @@
 
 #include "core/env/padded_write.h"
 #include "io-real/descriptor.h"
+#include "io-real/device_check.h"
 #include "io-real/direct_policy.h"
 #include "io-real/direct_writer.h"
 #include "io-real/disk_error.h"
@@ -160,6 +161,18 @@ class RealFile final : public File {
                 return disk_error(failure, "cannot sync", path_);
             return {};
         });
+    }
+
+    Result<bool> verify_durable(Fiber& fiber, std::uint64_t file_offset) override {
+        bool is_same = false;
+        const auto compare = [&](Use& use) -> Result<void> {
+            MORTAR_TRY(sync_now(use));
+            const std::unique_lock access(access_);
+            is_same = device_matches_cache(use.fd(), file_offset);
+            return {};
+        };
+        MORTAR_TRY(on_thread(fiber, compare));
+        return is_same;
     }
 
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {

@@ -156,6 +156,17 @@ class SimFile final : public File {
 
     Result<void> sync_data(Fiber& fiber) override { return sync(fiber, DiskOp::SYNC_DATA); }
     Result<void> write_back(Fiber& fiber) override { return sync(fiber, DiskOp::WRITE_BACK); }
+    Result<bool> verify_durable(Fiber& fiber, std::uint64_t file_offset) override {
+        MORTAR_TRY(sync_data(fiber));
+        const Inode& file = disk_.state_.inode(inode_);
+        if (file.cached.size_bytes != file.durable.size_bytes) return false;
+        for (std::uint64_t at = file_offset / PAGE_BYTES * PAGE_BYTES; at < file.cached.size_bytes;
+             at += PAGE_BYTES) {
+            if (!std::ranges::equal(file.cached.page_from(at), file.durable.page_from(at)))
+                return false;
+        }
+        return true;
+    }
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
         DiskOperation operation = begin(fiber, DiskOp::TRUNCATE, size_bytes, 0);
         disk_.wait(fiber, disk_.speed_.metadata);

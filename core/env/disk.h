@@ -47,6 +47,10 @@ class File {
     // Has what was written carried to the disk, so that later syncs are short. Nothing is durable by it, also when it is OK;
     // an error means what one of sync_data means.
     virtual Result<void> write_back(Fiber& fiber) = 0;
+    // Syncs, and then compares the device with what reads return, from the 4 KiB block of file_offset to the end of the file. A sync
+    // alone proves nothing of what an earlier process wrote, because its failed sync may have left pages clean but unwritten.
+    // False if the two differ, or if this disk cannot tell. Nobody may write to the file meanwhile.
+    virtual Result<bool> verify_durable(Fiber&, std::uint64_t /*file_offset*/) { return false; }
     virtual Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) = 0;
     virtual Result<std::uint64_t> size(Fiber& fiber) = 0;
 };

@@ -6,6 +6,7 @@
 #include "core/env/raise_alarm.h"
 #include "core/fiber/concurrently.h"
 #include "core/log/checkpoint.h"
+#include "core/log/kept_space.h"
 #include "core/log/log_directory.h"
 #include "core/log/log_start.h"
 #include "core/log/segment_owner.h"
@@ -514,7 +515,7 @@ class Recovery {
                                       was_truncation_interrupted_;
         const bool is_empty = listed_[segment_].base_sequence == next_;
         log_.next_sequence = next_;
-        if (is_known_durable) {
+        if (is_known_durable || MORTAR_TRY(verify_batch_in_place(fiber))) {
             if (has_remains_) return leave_behind(fiber, is_empty);
             const Layout& layout = log_.segments[segment_]->layout();
             log_.append_offset =
@@ -540,6 +541,25 @@ class Recovery {
         log_.end_offset = made.end_offset;
         log_.append_offset = layout.batch_start_after(made.end_offset);
         return {};
+    }
+
+    // A copy of the last batch would take the space that an election needs, or find none.
+    Result<bool> verify_batch_in_place(Fiber& fiber) {
+        const Result<DiskSpace> space = env_.disk.space(fiber);
+        if (!space.ok() || space->free_bytes >= place_ - batch_place_ + KEPT_FROM_COPIES_BYTES)
+            return false;
+        Segment& segment = *log_.segments[segment_];
+        const std::shared_ptr<File> file = MORTAR_TRY(segment.file(fiber));
+        const bool is_durable = MORTAR_TRY(file->verify_durable(fiber, batch_place_));
+        if (!is_durable) return false;
+        // The cache may have dropped unwritten pages since the walk.
+        MORTAR_TRY(read_batch(fiber, segment));
+        if (!has_remains_) {
+            RecordScan scan = MORTAR_TRY(segment.scan(fiber, place_));
+            MORTAR_TRY(look_for_remains(fiber, scan, next_));
+        }
+        MORTAR_SOMETIMES(true, "log: last batch verified in place");
+        return true;
     }
 
     // The remains, by an empty segment: in the place of theirs when that holds no record.

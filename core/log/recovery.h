@@ -10,6 +10,7 @@
 //           segment that starts with it, which replaces it atomically by its name: the old copy stands behind the end of its
 //           segment (segment.h) from then on. A torn tail is left behind in the same way, by the next segment that starts: its
 //           bytes may look like records for ever, nobody looks at them.
+//           On a nearly full disk, the batch stays in place if the device can be shown to hold it.
 //           Honest limit: damage inside the last batch of a log, acknowledged but with nothing written after it, cannot be told
 //           from an unfinished write by this node alone. A checkpoint (every checkpoint_every_bytes, at a roll, at close)
 //           or one later batch ends that.

@@ -61,6 +61,9 @@ class ReservingDisk::LogFile final : public File {
     Result<void> sync_data(Fiber& fiber) override { return file_->sync_data(fiber); }
     void allow_direct_writes() override { file_->allow_direct_writes(); }
     Result<void> write_back(Fiber& fiber) override { return file_->write_back(fiber); }
+    Result<bool> verify_durable(Fiber& fiber, std::uint64_t file_offset) override {
+        return file_->verify_durable(fiber, file_offset);
+    }
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
         return file_->truncate(fiber, size_bytes);
     }

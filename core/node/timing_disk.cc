@@ -60,6 +60,10 @@ class TimingDisk::TimedFile final : public File {
         const Call call(disk_, fiber);
         return file_->write_back(fiber);
     }
+    Result<bool> verify_durable(Fiber& fiber, std::uint64_t file_offset) override {
+        const Call call(disk_, fiber);
+        return file_->verify_durable(fiber, file_offset);
+    }
     Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
         const Call call(disk_, fiber);
         return file_->truncate(fiber, size_bytes);

@@ -160,6 +160,7 @@ const std::vector<RareEvent>& rare_events() {
          "a file may come up as it was between two changes"},
         {BOTH, "log: last batch copied to a new segment",
          "recovery makes sure of a batch that may not have been synced"},
+        {BOTH, "log: last batch verified in place", "a full disk has no room for its copy"},
         {BOTH, "log: the last batch was never completed", "the replica stays intact"},
         {BOTH, "log: torn tail left behind", "a crash in the middle of a write"},
         {THREE, "log: torn tail that was never told",

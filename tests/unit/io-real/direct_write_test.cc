@@ -145,6 +145,20 @@ TEST(DirectWrite, reports_a_write_that_fits_only_in_part) {
     std::signal(SIGXFSZ, handler);
 }
 
+TEST(DeviceCheck, confirms_what_another_descriptor_wrote_without_a_sync) {
+    RealWorld world;
+    const bool can_tell = has_direct_io(world);
+    world.run_fiber([&](Fiber& fiber) {
+        const ByteVector bytes = pattern(200 * BLOCK + 17, 3);
+        const ByteSpan part = bytes;
+        ASSERT_TRUE(open_for_blocks(world, fiber)->write_at(fiber, 0, std::span(&part, 1)).ok());
+        const std::unique_ptr<File> file =
+            world.env().disk.open(fiber, "a", OpenMode::READ).value();
+        EXPECT_TRUE(file->verify_durable(fiber, BLOCK + 5).value() || !can_tell);
+        EXPECT_EQ(read_file(fiber, *file), bytes);
+    });
+}
+
 TEST(DirectWrite, falls_back_where_the_file_system_refuses) {
     const Descriptor device(::open("/dev/null", O_WRONLY | O_CLOEXEC));
     const ByteVector bytes = pattern(BLOCK, 1);

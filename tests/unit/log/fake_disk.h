@@ -40,6 +40,7 @@ class FakeDisk : public Disk {
     bool fail_reads = false;
     std::uint64_t space_bytes =
         UINT64_MAX;  // writes that would let files grow beyond it fail, half written
+    std::uint64_t reported_free_bytes = 1u << 30;
     bool stopped() const { return operations >= stop_at; }
 
     // The process died; what it wrote is in the page cache.
@@ -72,6 +73,13 @@ class FakeDisk : public Disk {
         Inode& inode = *names_.at(path);
         inode.seen.at(file_offset) ^= std::byte{0x10};
         if (file_offset < inode.durable.size()) inode.durable[file_offset] ^= std::byte{0x10};
+    }
+    // As after a failed sync: from this offset on, reads see bytes that no sync will write.
+    void keep_only_cached(const std::string& path, std::uint64_t file_offset) {
+        Inode& inode = *names_.at(path);
+        inode.dirty.clear();
+        std::fill(inode.durable.begin() + static_cast<std::ptrdiff_t>(file_offset),
+                  inode.durable.end(), std::byte{0});
     }
     void put(const std::string& path, const ByteVector& bytes) {
         auto inode = std::make_shared<Inode>();
@@ -164,7 +172,7 @@ class FakeDisk : public Disk {
     }
     Result<DiskSpace> space(Fiber& fiber) override {
         pause(fiber);
-        return DiskSpace{1u << 30, 1u << 30};
+        return DiskSpace{reported_free_bytes, 1u << 30};
     }
     Result<std::unique_ptr<DiskLock>> lock(Fiber& fiber, const std::string& path) override {
         pause(fiber);
@@ -236,6 +244,13 @@ class FakeDisk : public Disk {
             return {};
         }
         Result<void> write_back(Fiber& fiber) override { return sync_data(fiber); }
+        Result<bool> verify_durable(Fiber& fiber, std::uint64_t offset) override {
+            MORTAR_TRY(sync_data(fiber));
+            const auto tail_of = [offset](ByteSpan bytes) {
+                return bytes.subspan(std::min<std::size_t>(offset, bytes.size()));
+            };
+            return std::ranges::equal(tail_of(inode_->seen), tail_of(inode_->durable));
+        }
         Result<void> truncate(Fiber& fiber, std::uint64_t size_bytes) override {
             disk_.pause(fiber);
             for (std::uint64_t at =

@@ -63,6 +63,26 @@ TEST(Recovery, the_last_batch_is_copied_to_a_segment_of_its_own_and_no_old_secto
     world.expect_readable(30);
 }
 
+TEST(Recovery, a_full_disk_keeps_the_last_batch_in_place) {
+    KilledLog world;
+    world.disk.space_bytes = world.disk.reported_free_bytes = 0;
+    world.open_again();
+    EXPECT_EQ(world.segments().size(), 1u);
+    world.expect_readable(30);
+    world.reopen(true);
+    world.expect_readable(30);
+}
+
+TEST(Recovery, a_nearly_full_disk_still_copies_a_last_batch_that_is_only_in_the_cache) {
+    KilledLog world;
+    world.disk.keep_only_cached(FIRST_SEGMENT, world.offset_of(FIRST_SEGMENT, 21));
+    world.disk.reported_free_bytes = 1u << 20;
+    world.open_again();
+    EXPECT_EQ(world.segments().size(), 2u);
+    world.reopen(true);
+    world.expect_readable(30);
+}
+
 TEST(Recovery, only_the_first_record_of_a_copied_batch_starts_a_sector) {
     LogWorld world;
     const std::size_t frame_bytes = record_of(1, 100).size() - 100;

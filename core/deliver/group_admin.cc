@@ -51,7 +51,8 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const wire::De
 
 Result<wire::SeekResult> GroupAdmin::seek(Fiber& fiber, const wire::Seek& request) {
     MORTAR_TRY(prepare(fiber, request.group));
-    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
+    MORTAR_TRY(
+        view_.wait_for_readable_ends(fiber, request.topic_id, partitions_of(request.positions)));
     wire::SeekResult result;
     const auto conflicts = [&](const Catalog& projected) {
         const ConsumerGroup* now = metadata_.catalog().find_group(request.group);

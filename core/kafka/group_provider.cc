@@ -226,7 +226,8 @@ Result<void> KafkaGroupProvider::list(Fiber& fiber, const std::optional<std::str
 Result<void> KafkaGroupProvider::seek(Fiber& fiber, const GroupReport& group,
                                       const GroupTarget& target) {
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
-    MORTAR_TRY(term->view.wait_for_ends(fiber, target.topic_id, partitions_of(target.positions)));
+    MORTAR_TRY(
+        term->view.wait_for_readable_ends(fiber, target.topic_id, partitions_of(target.positions)));
     MORTAR_TRY(open_groups(fiber, term->coordinator));
     if (term->coordinator.find(group.raw_name) == nullptr) return no_kafka_group();
     const MutationId created_by = MORTAR_TRY(term->view.find(target.topic_id))->created_by;

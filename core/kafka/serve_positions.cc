@@ -1,8 +1,10 @@
 // ListOffsets, OffsetForLeaderEpoch and DeleteRecords: finding positions in a partition, and moving its beginning.
+#include "core/fiber/deadline.h"
 #include "core/kafka/bulk_changes.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/leader_epochs.h"
 #include "core/kafka/topic_names.h"
+#include "core/produce/commit_waiters.h"
 #include "core/read/time_search.h"
 
 namespace mortar::kafka {
@@ -20,37 +22,49 @@ bool shows_all_commits(const Term& term, PartitionKey key) {
     return range.ok() && term.knows_end(*range) && range->last >= range->partition->commit_seq();
 }
 
-// Afterwards each partition without an error includes all that was acknowledged before the request.
-template <class Wanted>
-std::vector<Position> wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term,
-                                    const FoundTopic& topic,
-                                    const std::vector<Wanted>& partitions) {
+struct NotedTopic {
+    FoundTopic topic;
     std::vector<Position> positions;
+    TopicView::NotedEnds ends;
+};
+
+template <class Wanted>
+NotedTopic note_topic(Call& call, const Result<std::shared_ptr<Term>>& term,
+                      const TopicOf<Wanted>& wanted, Right right) {
+    NotedTopic noted{call.find_topic(term, wanted.name, right), {}, {}};
     std::vector<PartitionIndex> valid;
-    for (const Wanted& partition : partitions) {
-        Code code = topic.code_of(partition.index);
+    for (const Wanted& partition : wanted.partitions) {
+        Code code = noted.topic.code_of(partition.index);
         if (code == Code::NONE) code = check_epoch(call.node, **term, partition.leader_epoch);
-        if (code == Code::NONE) valid.push_back(topic.key(partition.index).partition);
-        positions.push_back({code});
+        if (code == Code::NONE) valid.push_back(noted.topic.key(partition.index).partition);
+        noted.positions.push_back({code});
+        noted.positions.back().index = partition.index;
     }
-    if (valid.empty()) return positions;
+    if (!valid.empty()) noted.ends = (*term)->view.note_ends(noted.topic.topic_id, valid);
+    return noted;
+}
+
+// Afterwards each partition without an error includes all that was acknowledged before the request.
+void wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term, NotedTopic& noted,
+                   MonoTime deadline) {
+    auto& [topic, positions, ends] = noted;
+    if (std::ranges::count(positions, Code::NONE, &Position::code) == 0) return;
     const Result<void> leads = call.node.gate.check_read();
     const Result<TopicView::Skipped> skipped =
-        leads.ok() ? (*term)->view.wait_for_available_ends(call.fiber, topic.topic_id, valid)
+        leads.ok() ? (*term)->view.wait_for_noted_ends(call.fiber, std::move(ends), deadline)
                    : leads.error();
     for (std::size_t i = 0; i < positions.size(); ++i) {
         if (positions[i].code != Code::NONE) continue;
         if (!skipped.ok()) {
             // The wait may have ended because of another partition, which has no majority.
             if (!leads.ok() || !skipped.is(ErrorCode::QUORUM_LOST) ||
-                !shows_all_commits(**term, topic.key(partitions[i].index)))
+                !shows_all_commits(**term, topic.key(positions[i].index)))
                 positions[i].code = partition_code(skipped.error());
-        } else if (const auto why = skipped->find(topic.key(partitions[i].index).partition);
+        } else if (const auto why = skipped->find(topic.key(positions[i].index).partition);
                    why != skipped->end()) {
             positions[i].code = partition_code(why->second);
         }
     }
-    return positions;
 }
 
 Result<Position> find_by_time(Call& call, TimeSearch& search, std::int64_t unix_ms) {
@@ -205,11 +219,20 @@ std::vector<TopicResult<Position>> serve_positions(Call& call,
                                                    const std::vector<TopicOf<Wanted>>& topics,
                                                    Right right, const Resolve& resolve) {
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    std::vector<NotedTopic> noted;
+    noted.reserve(topics.size());
+    for (const TopicOf<Wanted>& wanted : topics) {
+        noted.push_back(note_topic(call, term, wanted, right));
+        call.node.env.scheduler.yield_if_due(call.fiber);
+    }
+    const MonoTime deadline = deadline_after(call.node.env.clock, QUORUM_TIMEOUT);
     std::vector<TopicResult<Position>> results;
     results.reserve(topics.size());
     for (const auto& [name, partitions, id] : topics) {
-        const FoundTopic topic = call.find_topic(term, name, right);
-        std::vector<Position> positions = wait_for_ends(call, term, topic, partitions);
+        NotedTopic& next = noted[results.size()];
+        wait_for_ends(call, term, next, deadline);
+        const FoundTopic& topic = next.topic;
+        std::vector<Position>& positions = next.positions;
         for (std::size_t i = 0; i < partitions.size(); ++i) {
             if (positions[i].code == Code::NONE) {
                 const Result<Position> found = resolve(**term, topic, partitions[i]);

@@ -49,6 +49,7 @@ class DiskMetadataLog final : public MetadataLog {
     Result<void> begin_term(LeaderEpoch leader_epoch) override {
         return proposer_.begin_term(leader_epoch);
     }
+    std::optional<LeaderEpoch> leading_in() const override { return proposer_.leading_in(); }
     void end_term() override { proposer_.end_term(); }
     Result<MutationId> propose(Fiber& fiber, MutationBody body) override {
         return propose(fiber,

@@ -61,6 +61,8 @@ class MetadataLog : public ReplicatedLog {
 
     // From now on propose appends in this epoch, and append_bytes, cut and install_snapshot do not come.
     virtual Result<void> begin_term(LeaderEpoch leader_epoch) = 0;
+    // The epoch of the term that has begun and not ended.
+    virtual std::optional<LeaderEpoch> leading_in() const { return std::nullopt; }
     // Proposals that wait for their commit get MUTATION_FENCED.
     virtual void end_term() = 0;
     // When it returns, catalog() may already hold later mutations. A refusal is returned only once all that it rests on is committed.

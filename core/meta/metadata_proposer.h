@@ -30,6 +30,7 @@ class MetadataProposer {
           syncer_(syncer) {}
 
     bool is_leading() const { return leading_in_.has_value(); }
+    std::optional<LeaderEpoch> leading_in() const { return leading_in_; }
     Result<void> begin_term(LeaderEpoch leader_epoch);
     void end_term();
 

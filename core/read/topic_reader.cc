@@ -73,7 +73,7 @@ Result<std::vector<ReadLocation>> TopicReader::locate(Fiber& fiber, const Locate
     std::vector<PartitionIndex> partitions{request.partition};
     if (request.partition == ANY_PARTITION)
         partitions = MORTAR_TRY(view_.all_partitions(request.topic_id));
-    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions));
+    MORTAR_TRY(view_.wait_for_readable_ends(fiber, request.topic_id, partitions));
     std::vector<ReadLocation> locations;
     for (const PartitionIndex partition : partitions) {
         const PartitionKey key{request.topic_id, partition};
@@ -170,7 +170,8 @@ Result<std::vector<ReadPosition>> TopicReader::read(Fiber& fiber, const ReadRequ
     MORTAR_ASSERT(result.count() == 0);
     const MonoTime deadline = request.wait_until;
     MORTAR_TRY(view_.find(request.topic_id));
-    MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, partitions_of(request.positions)));
+    MORTAR_TRY(
+        view_.wait_for_readable_ends(fiber, request.topic_id, partitions_of(request.positions)));
     std::vector<ReadPosition> positions = request.positions;
     while (true) {
         std::uint64_t passed_count = 0;

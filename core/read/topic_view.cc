@@ -51,23 +51,55 @@ Result<TopicView::Range> TopicView::range_at(TopicId topic_id, const ReadPositio
 
 Result<void> TopicView::wait_for_ends(Fiber& fiber, TopicId topic_id,
                                       std::span<const PartitionIndex> partitions) const {
+    const Skipped skipped = MORTAR_TRY(
+        wait_for_noted_ends(fiber, note_ends(topic_id, partitions, StalledAppends::AWAITED),
+                            deadline_after(clock_, QUORUM_TIMEOUT)));
+    return skipped.empty() ? Result<void>() : skipped.begin()->second;
+}
+
+Result<void> TopicView::wait_for_readable_ends(Fiber& fiber, TopicId topic_id,
+                                               std::span<const PartitionIndex> partitions) const {
     const Skipped skipped = MORTAR_TRY(wait_for_available_ends(fiber, topic_id, partitions));
     return skipped.empty() ? Result<void>() : skipped.begin()->second;
 }
 
 Result<TopicView::Skipped> TopicView::wait_for_available_ends(
     Fiber& fiber, TopicId topic_id, std::span<const PartitionIndex> partitions) const {
-    const MonoTime deadline = deadline_after(clock_, QUORUM_TIMEOUT);
-    Skipped skipped;
-    std::vector<ReadPosition> ends;
+    return wait_for_noted_ends(fiber, note_ends(topic_id, partitions),
+                               deadline_after(clock_, QUORUM_TIMEOUT));
+}
+
+// A step of the wall clock decides only whether a reader waits for records that nobody was told of.
+Sequence TopicView::end_without_stalled_appends(const Partition& partition) const {
+    const std::optional<LeaderEpoch> leader_epoch = metadata_.leading_in();
+    const auto timeout_ms = static_cast<std::uint64_t>(QUORUM_TIMEOUT.to_ms());
+    if (!leader_epoch ||
+        clock_.recent_wall_unix_ms() < partition.latest_time_in(*leader_epoch) + timeout_ms)
+        return partition.end().last;
+    return std::max(partition.inherited_end(*leader_epoch), partition.commit_seq());
+}
+
+TopicView::NotedEnds TopicView::note_ends(TopicId topic_id,
+                                          std::span<const PartitionIndex> partitions,
+                                          StalledAppends stalled) const {
+    NotedEnds noted{topic_id, {}, {}};
     for (const PartitionIndex index : partitions) {
         const Result<Range> range = range_of({topic_id, index});
         if (!range.ok()) {
-            skipped.emplace(index, range.error());
-        } else if (range->partition->end().last > range->last) {
-            ends.push_back({index, range->partition->end().last});
+            noted.skipped.emplace(index, range.error());
+            continue;
         }
+        const Sequence end = stalled == StalledAppends::AWAITED
+                                 ? range->partition->end().last
+                                 : end_without_stalled_appends(*range->partition);
+        if (end > range->last) noted.uncommitted.push_back({index, end});
     }
+    return noted;
+}
+
+Result<TopicView::Skipped> TopicView::wait_for_noted_ends(Fiber& fiber, NotedEnds noted,
+                                                          MonoTime deadline) const {
+    auto& [topic_id, skipped, ends] = noted;
     MORTAR_SOMETIMES(!ends.empty(), "query: waits for the end to be committed");
     for (const ReadPosition& end : ends) {
         while (true) {

@@ -38,18 +38,33 @@ class TopicView {
     Result<Range> range_of(PartitionKey key) const;
     // The position must be a message of the range, or follow its last one.
     Result<Range> range_at(TopicId topic_id, const ReadPosition& position) const;
-    // A new leader may not know yet how much was committed. Afterwards the ranges include every message that was acknowledged
-    // before the call.
+    // A new leader may not know yet how much was committed. Afterwards the ranges include every record that was appended before
+    // the call.
     Result<void> wait_for_ends(Fiber& fiber, TopicId topic_id,
                                std::span<const PartitionIndex> partitions) const;
+    // For readers. Where appends have stalled, as with full followers, the ranges include only every acknowledged message.
+    Result<void> wait_for_readable_ends(Fiber& fiber, TopicId topic_id,
+                                        std::span<const PartitionIndex> partitions) const;
     // The same, except that it skips unavailable partitions and returns why, by partition. One that comes back meanwhile stays
     // skipped, because its range may still be short.
     using Skipped = std::map<PartitionIndex, Error>;
     Result<Skipped> wait_for_available_ends(Fiber& fiber, TopicId topic_id,
                                             std::span<const PartitionIndex> partitions) const;
+    // Its two steps. A request for many topics notes all their ends first, so that it waits only once.
+    enum class StalledAppends : std::uint8_t { AWAITED, IGNORED };
+    struct NotedEnds {
+        TopicId topic_id;
+        Skipped skipped;
+        std::vector<ReadPosition> uncommitted;
+    };
+    NotedEnds note_ends(TopicId topic_id, std::span<const PartitionIndex> partitions,
+                        StalledAppends stalled = StalledAppends::IGNORED) const;
+    Result<Skipped> wait_for_noted_ends(Fiber& fiber, NotedEnds noted, MonoTime deadline) const;
     Result<std::vector<PartitionIndex>> all_partitions(TopicId topic_id) const;
 
   private:
+    Sequence end_without_stalled_appends(const Partition& partition) const;
+
     const Clock& clock_;
     const MetadataLog& metadata_;
     PartitionTable& partitions_;

@@ -28,7 +28,7 @@ from bulk_work import (
     repeating,
 )
 from kafka_case import BIN, KafkaCase, main
-from slow_cluster import SlowCluster
+from slow_cluster import HANG_MS, SlowCluster
 from topic_churn import CONNECT, DECLARE, DELETE, pipeline, request, sized
 
 NAMES = [f"t{number}" for number in range(1000)]
@@ -100,6 +100,18 @@ class Metadata(Case):
             pipeline(stream, DECLARE, creations)
         pipeline(stream, DECLARE, [*deletions[:100], creations[99], deletions[99], creations[99], creations[0]])
         self.assertEqual(self.topic_names(), {NAMES[0], *NAMES[99:]})
+
+    def test_a_request_for_the_ends_of_many_topics_waits_only_once(self):
+        """A wait of 2 s for each topic in turn would outlast the connection's patience."""
+        names = NAMES[:200]
+        producer, asker = self.connect(self.leader), self.connect(self.leader)
+        self.assertEqual(create_topics(producer, names, 1), {"NONE": len(names)})
+        self.cluster.delay_syncs(HANG_MS, *(node for node in self.cluster.nodes if node is not self.leader))
+        produced = producer.call("Produce", 8, timeout=2000, topics=[{"name": name, "partitions": [{"index": 0, "records": batch(1)}]} for name in names])
+        self.assertNotIn("NONE", errors_of(partitions_of(produced)))
+        ends = asker.call("ListOffsets", 1, topics=[{"name": name, "partitions": [{"index": 0, "timestamp": -1}]} for name in names])
+        self.assertEqual(len(partitions_of(ends)), len(names))
+        self.assertNotIn(1, {each["offset"] for each in partitions_of(ends)})
 
 
 class Backup(Case):

@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "core/node/data_folder.h"
+#include "core/node/spare_disk.h"
 #include "core/replica/forced_election.h"
 #include "core/replica/offline_mark.h"
 #include "io-real/real_env.h"
@@ -48,7 +49,9 @@ Result<Promise> assess_or_force(Fiber& fiber, Env& env, const Config& config, bo
         return make_error(ErrorCode::LOCKED, "the node is running; stop it first");
     if (!locked.ok()) return locked.error();
     state = load_own_state(fiber, env.disk, config);
-    if (state.ok()) MORTAR_TRY(permit_forced_election(fiber, env.disk, *state));
+    SpareDisk disk(env.disk, env.disk, env.log);
+    disk.spares().load(fiber);
+    if (state.ok()) MORTAR_TRY(permit_forced_election(fiber, disk, *state));
     return state;
 }
 

@@ -52,4 +52,13 @@ bool is_marker(const Record& record) {
     return is_transactional(record) && kafka::head_of(record.value).is_control();
 }
 
+bool are_all_markers(ByteSpan records) {
+    do {
+        const Result<Record> record = parse_unverified_record(records);
+        if (!record.ok() || !is_marker(*record)) return false;
+        records = records.subspan(record_bytes(*record));
+    } while (!records.empty());
+    return true;
+}
+
 }  // namespace mortar

@@ -23,5 +23,7 @@ std::optional<Marker> marker_of(const Record& record);
 // Both read only the head of a batch. A marker is transactional too.
 bool is_transactional(const Record& record);
 bool is_marker(const Record& record);
+// Of whole records, back to back, whose checksums are verified elsewhere. False if there are none.
+bool are_all_markers(ByteSpan records);
 
 }  // namespace mortar

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/batch/marker.h"
 #include "core/log/journal.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
@@ -45,6 +46,13 @@ class NodeLogs final : public ReplicatedLogs {
             if (partitions_.find(key) == nullptr) unopened.push_back(key);
         }
         return unopened;
+    }
+    bool is_bookkeeping(PartitionKey key, ByteSpan records) const override {
+        const Catalog& catalog = metadata_.catalog();
+        const Topic* topic = catalog.find_topic(key.topic_id);
+        if (topic == nullptr) return false;
+        return catalog.owner_of(*topic).topic_id == catalog.kafka_offsets_topic() ||
+               are_all_markers(records);
     }
     bool has_corrupt_journal() const override {
         return journal_ != nullptr && journal_->has_corrupt_file();

@@ -231,6 +231,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence 
     }
     const auto check_space = [&](std::size_t bytes) -> Result<void> {
         if (space_ == nullptr || space_->may_fetch(key, bytes)) return {};
+        if (logs_.is_bookkeeping(key, {}) && space_->has_reserve_for(bytes)) return {};
         MORTAR_SOMETIMES(true, "catch_up: out of space, it fetches no messages");
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
                           "the disk is too full to fetch messages: free some space, or delete or "

@@ -51,11 +51,19 @@ void FollowerSide::take_again(PartitionKey key) {
 }
 
 void FollowerSide::on_space_sampled() {
-    if (without_space_.empty() || !space_.may_append(*without_space_.begin())) return;
-    MORTAR_SOMETIMES(true, "follower: it has space again");
     for (const PartitionKey key : std::exchange(without_space_, {})) {
-        if (ReplicatedLog* log = logs_.find(key)) on_available(*log);
+        if (!has_space_for(key, {})) {
+            without_space_.insert(key);
+        } else if (ReplicatedLog* log = logs_.find(key)) {
+            MORTAR_SOMETIMES(true, "follower: it has space again");
+            on_available(*log);
+        }
     }
+}
+
+bool FollowerSide::has_space_for(PartitionKey key, ByteSpan records) const {
+    return space_.may_append(key) ||
+           (logs_.is_bookkeeping(key, records) && space_.has_reserve_for(records.size()));
 }
 
 // A damaged log takes and confirms nothing until it is repaired.
@@ -95,7 +103,8 @@ Result<void> FollowerSide::take(const peer::AppendSection& section) {
     }
     if (section.previous.leader_epoch == peer::TRIMMED_EPOCH) return {};  // for LogRepair
     const bool is_behind = !section.records.empty() || log->end().last < section.previous.last;
-    if (is_behind && (!space_.may_append(section.log) || without_space_.contains(section.log))) {
+    if (is_behind &&
+        (!has_space_for(section.log, section.records) || without_space_.contains(section.log))) {
         MORTAR_SOMETIMES(true, "follower: out of space, it takes no messages");
         without_space_.insert(section.log);
         tell_gap(section.log, peer::TAKES_NOTHING);

@@ -64,6 +64,7 @@ class FollowerSide {
   private:
     Result<void> take(const peer::AppendSection& section);
     bool takes(const ReplicatedLog& log) const;
+    bool has_space_for(PartitionKey key, ByteSpan records) const;
     void tell_gap(PartitionKey key, LogEnd end);
     void refuse_missing_logs();
     void run_reporter(Fiber& fiber);

@@ -155,6 +155,8 @@ class ReplicatedLogs {
     // Logs that are on disk but not open, because this node's metadata lacked their creation when it started. Nothing is known
     // of what they hold. Ascending.
     virtual std::vector<PartitionKey> orphans() const { return {}; }
+    // Whether these records, or without any the whole log, only track Kafka's groups and transactions.
+    virtual bool is_bookkeeping(PartitionKey, ByteSpan /*records*/) const { return false; }
     // A restart would mark all logs as uncertain again.
     virtual bool has_corrupt_journal() const { return false; }
     // Until every partition is there that the metadata names, the part included that is not known to be committed.

@@ -28,10 +28,15 @@ bool SpaceBudget::may_append(PartitionKey log) const {
 
 bool SpaceBudget::may_fetch(PartitionKey log, std::size_t bytes) const {
     if (!sample_ || may_append(log)) return true;
+    return is_needed_() && has_reserve_for(bytes);
+}
+
+bool SpaceBudget::has_reserve_for(std::size_t bytes) const {
+    if (!sample_) return true;
     const std::uint64_t charged_bytes = charged_bytes_ + bytes * WRITES_PER_RECORD;
     // In the second case the records stay in the journal until the disk has room.
-    return is_needed_() && (charged_bytes + ELECTION_RESERVE_BYTES < sample_->free_bytes ||
-                            charged_bytes / WRITES_PER_RECORD < sample_->preallocated_bytes);
+    return charged_bytes + ELECTION_RESERVE_BYTES < sample_->free_bytes ||
+           charged_bytes / WRITES_PER_RECORD < sample_->preallocated_bytes;
 }
 
 void SpaceBudget::on_accepted(std::size_t bytes) {

@@ -1,6 +1,6 @@
 // SpaceBudget decides whether this node may store more of its peers' messages, so that replication never fills the disk and a
 // deletion can always be written. Free space is sampled; between two samples, what was accepted is charged against it.
-// The metadata log and the ledger are never refused.
+// The metadata log and the ledger are never refused. Kafka's groups and the ends of its transactions may use the reserve.
 #pragma once
 
 #include <cstddef>
@@ -29,6 +29,8 @@ class SpaceBudget {
 
     void on_sample(const SpaceSample& space);
     bool may_append(PartitionKey log) const;
+    // For bookkeeping (ReplicatedLogs::is_bookkeeping) that may_append refuses.
+    bool has_reserve_for(std::size_t bytes) const;
     // An election may also use the reserve, because without a leader nothing can be deleted.
     bool may_fetch(PartitionKey log, std::size_t bytes = 0) const;
     void on_accepted(std::size_t bytes);

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Brokers on disks that another program keeps full to the last byte, and on disks of unequal sizes.
 
-usage: no_space_test.py BIN_DIRECTORY [TEST...]
+usage: no_space_test.py BIN_DIRECTORY HOLD_WRITES_LIBRARY [TEST...]
 """
 import contextlib
 import json
@@ -17,7 +17,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "lib"))
 from local_cluster import LocalCluster, bytes_in, wait_until
 
-BIN = sys.argv.pop(1)
+BIN, HOLD_WRITES = sys.argv.pop(1), sys.argv.pop(1)
 MIB = 1 << 20
 LINES = [f"{number:04} {'x' * 1019}" for number in range(2000)]
 
@@ -29,6 +29,7 @@ class SmallDisks(unittest.TestCase):
         self.nodes = self.cluster.nodes
         for node, size in zip(self.nodes, sizes_mib):
             node.data.mkdir()
+            node.environment = {"LD_PRELOAD": HOLD_WRITES, "MORTAR_HOLD_WRITES": str(node.data.with_suffix(".hold"))}
             if subprocess.run(["mount", *self.make_volume(node, size), node.data], check=False).returncode != 0:
                 self.skipTest("it needs to mount small file systems")
             self.addCleanup(subprocess.run, ["umount", "--lazy", node.data], check=True)
@@ -179,6 +180,44 @@ class ThreeNodes(LastByte, SmallDisks):
         self.assertEqual(self.cluster.cli("consume", "u").splitlines(), LINES[:500])
         self.expect_readable()
         self.expect_deleted()
+
+    def test_a_follower_that_was_killed_in_its_write_back_helps_to_replace_the_leader(self):
+        """The manifest does not cover the last batches, and there are more of them than spare files."""
+        partition_count = 200
+        lines = [f"{number:04} {'x' * 8000}" for number in range(10 * partition_count)]
+        killed = next(node for node in self.nodes if node is not self.cluster.leader())
+        hold = killed.data.with_suffix(".hold")
+        self.cluster.cli("topics", "create", "u", "--partitions", partition_count)
+        hold.write_text("journal/manifest")
+        self.cluster.cli("produce", "u", "--key-sep", " ", given="\n".join(lines))
+        wait_until(lambda: len(list(killed.data.glob("topics/2/*/*.seg"))) > 0.9 * partition_count, "the write-back")
+        killed.kill()
+        hold.unlink()
+        self.cluster.leader().kill()
+        self.fill()
+        killed.start()
+        self.assertEqual(sorted(self.cluster.cli("consume", "u", "--format", r"%k %v\n").splitlines()), lines)
+        self.expect_readable()
+
+    def test_a_message_that_no_follower_can_store_holds_up_no_reader(self):
+        """Followers whose journals hang leave the same state as disks that fill up while the message is on its way."""
+        leader = self.cluster.leader()
+        holds = [node.data.with_suffix(".hold") for node in self.nodes if node is not leader]
+        for hold in holds:
+            hold.write_text(".jnl")
+        with self.cluster.popen("produce", "t", "--timeout", "4s", stdin=subprocess.PIPE, stderr=subprocess.DEVNULL) as producer:
+            producer.communicate(b"never acknowledged")
+        self.assertNotEqual(producer.returncode, 0)
+        self.expect_readable()
+        self.assertIs(self.cluster.leader(), leader)
+
+    def test_an_election_can_be_forced(self):
+        self.cluster.kill()
+        self.fill()
+        self.cluster.cli("cluster", "force-leader", "--config", self.nodes[0].config, "--accept-data-loss")
+        for node in self.nodes[:2]:
+            node.start()
+        self.expect_readable()
 
 
 class ThreeNodesOnExt4(ThreeNodes):

@@ -9,8 +9,9 @@ namespace {
 
 // So that the disk has work while a fetch encodes.
 constexpr std::uint64_t BACKLOG_TURNS_PER_DISK_READ = 2;
-// Well within clients' timeouts. Other requests of the connection wait behind the fetch.
-constexpr Duration BACKLOG_TURN_WAIT_MAX = seconds(5);
+// In a long queue, most fetches get their turn just before this. Their clients must still be waiting, also with the generated
+// timeout of 5 s. Other requests of the connection wait behind the fetch.
+constexpr Duration BACKLOG_TURN_WAIT_MAX = seconds(2);
 // Outboxes that stay full for longer belong to clients that do not read. Fetches then go on with small responses.
 constexpr Duration BACKLOG_MEMORY_WAIT_MAX = milliseconds(200);
 constexpr Duration BACKLOG_MEMORY_POLL_INTERVAL = milliseconds(2);

@@ -101,15 +101,33 @@ Result<CallOutcome> Controller::change(Fiber& fiber, const Requester& requester,
     const MonoTime deadline = deadline_after(clock, timeout);
     Quota::Claim place(leader_or_self() == self_ ? nullptr : forwarded_changes_, 1);
     if (!place.wait(fiber, deadline).ok()) return leader_busy();
+    const MonoTime election_deadline = deadline_after(clock, ELECTION_WAIT_MAX);
     while (true) {
         // Only this node knows its file tokens, and a leader of an older release checks nobody.
         MORTAR_TRY(check_authorization(node_.metadata, fiber));
-        Result<CallOutcome> outcome = run(fiber, leader_or_self(), call, timeout, requester);
-        // A busy leader has not started the change.
-        if (!outcome.is(ErrorCode::BACKPRESSURE) || clock.now() >= deadline) return outcome;
+        const NodeId node = leader_or_self();
+        const bool was_reached =
+            node == self_ ? terms_.enter().ok() : brokers_.peer_version(node).has_value();
+        Result<CallOutcome> outcome = run(fiber, node, call, timeout, requester);
+        // Java's client would answer NOT_CONTROLLER by repeating the whole request, with the changes that are already made.
+        const bool awaits_leader = (!was_reached || has_lost_office(node, call, outcome)) &&
+                                   clock.now() < election_deadline && !node_.replica.is_cut_off();
+        // A busy leader has not started the change either.
+        const bool awaits_room = outcome.is(ErrorCode::BACKPRESSURE) && clock.now() < deadline;
+        if (!awaits_leader && !awaits_room) return outcome;
         MORTAR_TRY(
             node_.env.scheduler.sleep_until(fiber, deadline_after(clock, BUSY_LEADER_PAUSE)));
     }
+}
+
+// True only if that node has not started the change.
+bool Controller::has_lost_office(NodeId node, const ControllerCall& call,
+                                 const Result<CallOutcome>& outcome) const {
+    if (outcome.is(ErrorCode::METADATA_READ_ONLY)) return node_.replica.status().leader != node;
+    const bool is_too_old =
+        node != self_ && brokers_.peer_version(node).value_or(UINT16_MAX) < peer_version_of(call);
+    return !is_too_old &&
+           (outcome.is(ErrorCode::STALE_LEADER_EPOCH) || outcome.is(ErrorCode::LEASE_EXPIRED));
 }
 
 Result<MutationId> Controller::log_end_of(Fiber& fiber, NodeId node) {

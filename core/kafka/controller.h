@@ -23,7 +23,8 @@ class Controller {
     Result<std::vector<NodeId>> catch_up(Fiber& fiber);
     // With the default settings, unless it exists. It takes a native name.
     Result<void> create_topic(Fiber& fiber, const Requester& requester, const std::string& topic);
-    // timeout: how long the client waits. STALE_LEADER_EPOCH if the leader is too old for the call.
+    // timeout: how long the client waits. A change that has not started waits for an election.
+    // STALE_LEADER_EPOCH if the leader is too old for the call.
     Result<CallOutcome> change(Fiber& fiber, const Requester& requester, const ControllerCall& call,
                                Duration timeout = {});
     // The last record in that node's metadata log.
@@ -41,6 +42,8 @@ class Controller {
                                  const Requester& requester);
     Result<CallOutcome> await_outcome(Fiber& fiber, NodeId node, std::uint64_t call_id,
                                       Duration timeout);
+    bool has_lost_office(NodeId node, const ControllerCall& call,
+                         const Result<CallOutcome>& outcome) const;
     Result<void> await_catalog(Fiber& fiber, MutationId mutation_id);
     Result<void> on_call(NodeId from, ByteSpan bytes);
 

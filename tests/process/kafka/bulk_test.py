@@ -101,6 +101,16 @@ class Metadata(Case):
         pipeline(stream, DECLARE, [*deletions[:100], creations[99], deletions[99], creations[99], creations[0]])
         self.assertEqual(self.topic_names(), {NAMES[0], *NAMES[99:]})
 
+    def test_a_handover_makes_no_client_repeat_its_changes(self):
+        """After NOT_CONTROLLER, Java's client sends all topics again, and is told that the first ones exist."""
+        connection = self.connect(self.leader)
+        connection.send("CreateTopics", 4, topics=[{"name": name, "partitions": 1} for name in NAMES], timeout=60_000)
+        self.wait_until(self.topic_names, "the first topics")
+        self.cluster.cli("leader", "transfer")
+        errors = {topic["name"]: topic["error"] for topic in connection.receive()["topics"]}
+        self.assertNotIn("NOT_CONTROLLER", errors.values())
+        self.assertLessEqual({name for name, error in errors.items() if error == "NONE"}, self.topic_names())
+
     def test_a_request_for_the_ends_of_many_topics_waits_only_once(self):
         """A wait of 2 s for each topic in turn would outlast the connection's patience."""
         names = NAMES[:200]

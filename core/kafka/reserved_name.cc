@@ -36,6 +36,8 @@ bool ReservedName::is_open_to(const TopicNames& topics) const {
     }
     bool has_consumer = !tokens_.empty();
     for (const Acl* owner : users_) {
+        // A prefix may cover the groups of tokens that were there first, and their consumers keep no user out.
+        if (owner->is_prefix && !may_read(*owner, topics)) continue;
         if (may_read(*owner, topics)) return true;
         // Tools create a consumer's ACLs one resource at a time, and the one for its group may come first.
         has_consumer = has_consumer || acls_.allows_some({owner->user, owner->host, Right::CONSUME,

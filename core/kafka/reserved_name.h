@@ -1,6 +1,6 @@
 // ReservedName knows who has reserved the name of a Kafka group: the tokens whose patterns ask for it, and the users whose ACLs do.
 // A member keeps out all tokens that cannot read its topics. So a token that has not reserved the name may use it only with topics
-// that one of its owners may read.
+// that one of its owners may read. An ACL for a prefix keeps out only members without topics.
 // It borrows from the catalog, and is valid until the next suspension.
 #pragma once
 

@@ -37,14 +37,17 @@ FoundTopic find_for_group(const Call& call, Code group_code, const Uuid& id) {
     return call.find_topic(id, right_to_move(call, call.find_topic(id, Right::SEE).native_name));
 }
 
-// A commit without a member starts a group too.
-bool may_commit(const Call& call, std::string_view group, const TopicNames& topics,
+// A commit without a member starts a group too. The coordinator removes only members from a reserved group, so the name is checked here.
+bool may_commit(const Call& call, const MemberClaim& claim, const TopicNames& topics,
                 Coordinator& coordinator) {
     const Permissions* permissions = call.access.permissions();
     if (permissions == nullptr) return true;
-    if (const TopicNames current = coordinator.topics_of(group); !current.empty()) {
+    const std::string_view group = claim.group;
+    const TopicNames current = coordinator.topics_of(group);
+    if (!current.empty()) {
         const bool may_add = may_add_topics(*permissions, group, current, topics);
-        return call.access.require(may_add, "add a topic to group", group).ok();
+        if (!call.access.require(may_add, "add a topic to group", group).ok()) return false;
+        if (claim.generation >= 0 || topics.empty()) return true;
     }
     const bool is_allowed = may_use_name(*permissions, group, topics, call.node.catalog());
     return call.access.require(is_allowed, "start reserved group", group).ok();
@@ -290,7 +293,7 @@ Code try_to_add_offsets(Call& call, const TxnOffsetCommitRequest& request,
     auto [offsets, topics, codes] =
         collect_offsets(call, code, request.topics, call.version >= TXN_OFFSETS_BY_ID_VERSION);
     if (code == Code::NONE && request.member.group.empty()) code = Code::INVALID_GROUP_ID;
-    if (code == Code::NONE && !may_commit(call, request.member.group, topics, *groups))
+    if (code == Code::NONE && !may_commit(call, request.member, topics, *groups))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code == Code::NONE && !offsets.empty()) {
         code = transactions->add_offsets(
@@ -309,7 +312,7 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
         call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
     auto [offsets, topics, codes] =
         collect_offsets(call, code, request.topics, call.version >= OFFSETS_BY_ID_VERSION);
-    if (code == Code::NONE && !may_commit(call, request.claim.group, topics, *coordinator))
+    if (code == Code::NONE && !may_commit(call, request.claim, topics, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code == Code::NONE && call.version >= 9 && request.claim.generation >= 0 &&
         coordinator->find(request.claim.group) == nullptr)

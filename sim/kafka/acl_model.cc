@@ -51,10 +51,12 @@ bool AclModel::allows_some_topic(const std::string& user, std::int8_t operation,
     });
 }
 
-std::set<std::pair<std::string, std::string>> AclModel::owners_of(const std::string& group) const {
+std::set<std::pair<std::string, std::string>> AclModel::owners_of(const std::string& group,
+                                                                  bool counts_prefixes) const {
     std::set<std::pair<std::string, std::string>> owners;
     for (const auto& [resource, entry] : bindings) {
         const std::string user = entry.principal.substr(entry.principal.find(':') + 1);
+        if (!counts_prefixes && resource.pattern == acl::PREFIXED) continue;
         if (resource.type == acl::GROUP && resource_covers(resource, group) &&
             !resource_covers(resource, "Z") && entry.permission == acl::ALLOW &&
             (entry.operation == acl::READ || entry.operation == acl::ALL) &&

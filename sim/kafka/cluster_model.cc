@@ -156,9 +156,10 @@ bool ClusterModel::may_use_name(std::size_t token, const std::string& group,
             return acls.allows(owner.first, acl::READ, acl::TOPIC, topic, owner.second);
         };
         if (!names.empty() && std::ranges::all_of(names, is_readable)) return true;
-        is_reserved = is_reserved || names.empty() ||
-                      acls.allows_some_topic(owner.first, acl::READ, owner.second);
+        is_reserved = is_reserved || names.empty();
     }
+    for (const auto& [user, host] : acls.owners_of(group, false))
+        is_reserved = is_reserved || acls.allows_some_topic(user, acl::READ, host);
     return !is_reserved;
 }
 

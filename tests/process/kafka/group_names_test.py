@@ -5,7 +5,7 @@ from kafka_case import main
 from rights_case import RightsCase, allow
 
 # isort: split
-from security_scenarios import GROUP
+from security_scenarios import GROUP, PREFIXED
 
 DENIED = "GROUP_AUTHORIZATION_FAILED"
 
@@ -63,6 +63,20 @@ class GroupNames(RightsCase):
         self.administer("CreateAcls", acls=[allow("app", "Read", "orders")])
         self.assertEqual((self.members("billing"), self.members("shipping")), (0, 1))
         self.assertEqual(self.join(stranger, "billing", "other")["error"], DENIED)
+
+    def test_an_acl_for_a_prefix_leaves_the_consumers_of_tokens_alone(self):
+        stranger = self.connect(self.stranger)
+        joined = self.join(stranger, "app-billing", "other")
+        self.add_user("app", allow("app", "Read", "app-", GROUP) | {"pattern": PREFIXED}, allow("app", "Read", "orders"))
+        self.assertEqual(self.heartbeat(stranger, "app-billing", joined), "NONE")
+        self.assertEqual(self.join_as_worker(stranger, "app-workers")["error"], DENIED)
+
+    def test_a_stranger_that_only_commits_loses_a_reserved_name(self):
+        stranger = self.connect(self.stranger)
+        self.assertEqual(self.try_commit(stranger, "billing", "other", [{"offset": 1}]), "NONE")
+        self.token("billing", "--consume", "orders", "--group", "billing")
+        self.assertEqual(self.try_commit(stranger, "billing", "other", [{"offset": 2}]), DENIED)
+        self.assertEqual(self.offsets("billing"), {"other": 1})
 
     def test_a_new_leader_removes_a_stranger_at_its_heartbeat(self):
         joined = self.join(self.connect(self.stranger), "billing", "other")

@@ -32,6 +32,7 @@ from slow_cluster import HANG_MS, SlowCluster
 from topic_churn import CONNECT, DECLARE, DELETE, pipeline, request, sized
 
 NAMES = [f"t{number}" for number in range(1000)]
+IN_FLIGHT_MAX = 128
 
 
 class Case(KafkaCase):
@@ -103,13 +104,15 @@ class Metadata(Case):
 
     def test_a_handover_makes_no_client_repeat_its_changes(self):
         """After NOT_CONTROLLER, Java's client sends all topics again, and is told that the first ones exist."""
-        connection = self.connect(self.leader)
+        connection = self.connect(self.follower)
         connection.send("CreateTopics", 4, topics=[{"name": name, "partitions": 1} for name in NAMES], timeout=60_000)
         self.wait_until(self.topic_names, "the first topics")
-        self.cluster.cli("leader", "transfer")
+        self.leader.process.terminate()
         errors = {topic["name"]: topic["error"] for topic in connection.receive()["topics"]}
         self.assertNotIn("NOT_CONTROLLER", errors.values())
-        self.assertLessEqual({name for name, error in errors.items() if error == "NONE"}, self.topic_names())
+        created = {name for name, error in errors.items() if error == "NONE"}
+        self.assertGreaterEqual(len(created), len(NAMES) - IN_FLIGHT_MAX)
+        self.assertLessEqual(created, self.topic_names())
 
     def test_a_request_for_the_ends_of_many_topics_waits_only_once(self):
         """A wait of 2 s for each topic in turn would outlast the connection's patience."""

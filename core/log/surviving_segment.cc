@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/base/hash.h"
 #include "core/log/segment_owner.h"
 #include "core/log/whole_file.h"
 
@@ -23,6 +24,36 @@ CorruptHead stated_head(ByteSpan bytes) {
 bool looks_like_mark(ByteSpan bytes) {
     const auto kind = static_cast<MarkKind>(ByteReader(bytes).u32());
     return kind == MarkKind::BATCH || kind == MarkKind::INNER;
+}
+
+// Corruption of one byte leaves the rest of a mark as it was, while another log's has an unrelated checksum.
+bool is_foreign_twin(ByteSpan bytes, const Mark& own) {
+    constexpr std::size_t CHECKSUM_AT = 4;
+    constexpr std::size_t CHECKSUM_END = 8;
+    std::size_t different_count = 0;
+    for (std::size_t i = 0; i < own.size(); ++i) {
+        if (bytes[i] == own.at(i)) continue;
+        if (i < CHECKSUM_AT || i >= CHECKSUM_END) return false;
+        ++different_count;
+    }
+    return different_count > 1;
+}
+
+// Whether a change of one byte would make the record's checksum match. The difference between the two checksums is the checksum
+// of that change, so running the CRC backwards over the bytes after it leaves just that byte.
+bool is_off_by_one_byte(ByteSpan record) {
+    constexpr std::uint32_t POLYNOMIAL = 0x82F63B78;
+    constexpr std::size_t CHECKED_AT = RECORD_LEN_FIELD_BYTES + sizeof(std::uint32_t);
+    if (record.size() < RECORD_FIXED_BYTES) return false;
+    std::uint32_t difference = load_be<std::uint32_t>(&record[RECORD_LEN_FIELD_BYTES]) ^
+                               crc32c(record.subspan(CHECKED_AT));
+    for (std::size_t left = record.size() - CHECKED_AT; left > 0; --left) {
+        for (int bit = 0; bit < 8; ++bit)
+            difference =
+                (difference >> 31) == 0 ? difference << 1 : ((difference ^ POLYNOMIAL) << 1) | 1;
+        if (difference <= UINT8_MAX) return true;
+    }
+    return false;
 }
 
 // Where its checksum ends. Only its length precedes that, and may be the same in another log.
@@ -89,8 +120,48 @@ SurvivingSegment::MaybeFound SurvivingSegment::read_next(Fiber& fiber) {
     if (next_ > extent_.last) return std::optional<RecordScan::Found>();
     std::optional<RecordScan::Found> found = MORTAR_TRY(scan_->next(fiber, next_));
     if (!found) found = MORTAR_TRY(resume(fiber));
+    while (found && layout_.has_blocks()) {
+        if (found->end_offset > write_.end_offset) MORTAR_TRY(examine_write(fiber, *found));
+        if (!write_.is_foreign || MORTAR_TRY(has_own_mark(fiber, checksum_block(*found)))) break;
+        marked_last_ = write_.last;
+        scan_->set_place(write_.end_offset);
+        found = MORTAR_TRY(resume(fiber));
+    }
     if (!found) MORTAR_TRY(examine_end(fiber));
     return found;
+}
+
+// If two logs have records of the same sizes, a record can be intact although its end is the other log's.
+Result<void> SurvivingSegment::examine_write(Fiber& fiber, const RecordScan::Found& found) {
+    RecordScan ahead = *scan_;
+    write_ = {found.end_offset, found.record.last()};
+    while (const auto next = MORTAR_TRY(ahead.next(fiber, write_.last.next()))) {
+        if (next->file_offset != write_.end_offset) return {};
+        write_ = {next->end_offset, next->record.last()};
+        fiber.scheduler().yield_if_due(fiber);
+    }
+    write_.is_foreign =
+        MORTAR_TRY(is_continued_by_foreign_mark(fiber, write_.end_offset, write_.last));
+    return {};
+}
+
+// A foreign mark with other sequences casts no doubt on the records before it.
+Result<bool> SurvivingSegment::is_continued_by_foreign_mark(Fiber& fiber, std::uint64_t end_offset,
+                                                            Sequence last) {
+    const std::uint64_t at = layout_.batch_start_after(end_offset);
+    const ByteVector bytes = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES + STATED_HEAD_BYTES));
+    if (bytes.size() < MARK_BYTES) return false;
+    if (is_foreign_twin(bytes, layout_.mark(MarkKind::END, at, last.value))) return true;
+    const ByteSpan head = ByteSpan(bytes).subspan(MARK_BYTES);
+    return head.size() == STATED_HEAD_BYTES && stated_head(head).sequence == last.next() &&
+           (is_foreign_twin(bytes, layout_.mark(MarkKind::BATCH, at)) ||
+            is_foreign_twin(bytes, layout_.mark(MarkKind::INNER, at)));
+}
+
+Result<bool> SurvivingSegment::has_own_mark(Fiber& fiber, std::uint64_t block_offset) {
+    const ByteVector mark = MORTAR_TRY(read_bytes(fiber, block_offset, MARK_BYTES));
+    return layout_.read_mark(MarkKind::BATCH, block_offset, mark) ||
+           layout_.read_mark(MarkKind::INNER, block_offset, mark);
 }
 
 // Leaves the scan where it is if no record follows.
@@ -113,10 +184,7 @@ SurvivingSegment::MaybeFound SurvivingSegment::step_over(Fiber& fiber) {
     if (is_all_zeros(MORTAR_TRY(read_bytes(fiber, at, RECORD_LEN_FIELD_BYTES))))
         at = layout_.batch_start_after(at);
     if (layout_.is_aligned(at)) {
-        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
-        if (!layout_.read_mark(MarkKind::BATCH, at, mark) &&
-            !layout_.read_mark(MarkKind::INNER, at, mark))
-            return none;
+        if (!MORTAR_TRY(has_own_mark(fiber, at))) return none;
         at += MARK_BYTES;
     }
     const std::uint64_t own_block = block_floor(at);
@@ -139,12 +207,50 @@ SurvivingSegment::MaybeFound SurvivingSegment::step_over(Fiber& fiber) {
     if (run->first.file_offset != at || block_floor(at) == own_block)
         return continue_at(fiber, run->first);
     // A log with records of the same sizes has the same sequences at the same places, so a block alone confirms nothing.
-    if (!run->tied) return none;
-    const Record& first = run->tied->record;
-    const bool has_same_producer = corrupt_head_ && corrupt_head_->producer_id == first.producer_id;
-    const bool is_confirmed =
-        (run->reaches_mark || has_same_producer) && first.timestamp_unix_ms >= previous_unix_ms_;
-    return is_confirmed ? continue_at(fiber, *run->tied) : none;
+    if (!run->tied || run->tied->record.timestamp_unix_ms < previous_unix_ms_) return none;
+    return MORTAR_TRY(leads_to_mark(fiber, *run)) ? continue_at(fiber, *run->tied) : none;
+}
+
+// Checksums tie each block to the next. A corrupt record does not break that chain if it lies within one block, or if only one
+// of its bytes is wrong.
+Result<bool> SurvivingSegment::leads_to_mark(Fiber& fiber, Run run) {
+    while (!run.reaches_mark) {
+        const ByteVector head = MORTAR_TRY(read_bytes(fiber, run.end_offset, STATED_HEAD_BYTES));
+        if (head.size() < STATED_HEAD_BYTES || !looks_like_record(head)) return false;
+        const CorruptHead stated = stated_head(head);
+        const std::uint64_t end_offset =
+            run.end_offset + RECORD_LEN_FIELD_BYTES + load_be<std::uint32_t>(head.data());
+        if (stated.sequence != run.last.next() ||
+            stated.span > sequence_distance(run.last, extent_.last))
+            return false;
+        if (block_floor(end_offset - 1) != block_floor(run.end_offset - 1) &&
+            !is_off_by_one_byte(
+                MORTAR_TRY(read_bytes(fiber, run.end_offset, end_offset - run.end_offset))))
+            return false;
+        fiber.scheduler().yield_if_due(fiber);
+        run.last = run.last.plus(stated.span);
+        run.end_offset = end_offset;
+        if (const auto next = MORTAR_TRY(run_at(fiber, end_offset, run.last.next()))) {
+            if (next->first.file_offset != end_offset) return true;
+            run = *next;
+        } else {
+            run.reaches_mark = MORTAR_TRY(is_closed_by_mark(fiber, end_offset, run.last));
+        }
+    }
+    return true;
+}
+
+Result<bool> SurvivingSegment::is_closed_by_mark(Fiber& fiber, std::uint64_t end_offset,
+                                                 Sequence last) {
+    const std::uint64_t at = layout_.batch_start_after(end_offset);
+    const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+    // A full segment is shortened to its records, and so loses its end mark.
+    if (mark.empty() || last == extent_.last ||
+        layout_.read_mark(MarkKind::END, at, mark) == last.value)
+        return true;
+    // The first record of the next write may be corrupt.
+    if (!layout_.read_mark(MarkKind::BATCH, at, mark)) return false;
+    return is_all_zeros(MORTAR_TRY(read_bytes(fiber, end_offset, at - end_offset)));
 }
 
 // Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
@@ -203,14 +309,9 @@ Result<std::optional<SurvivingSegment::Run>> SurvivingSegment::run_at(Fiber& fib
         run.reaches_mark = found && found->file_offset != run.end_offset;
         fiber.scheduler().yield_if_due(fiber);
     }
-    if (!run.reaches_mark) {
-        const std::uint64_t at = layout_.batch_start_after(run.end_offset);
-        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
-        const Sequence last(sequence.value - 1);
-        // A full segment is shortened to its records, and so loses its end mark.
-        run.reaches_mark = mark.empty() || last == extent_.last ||
-                           layout_.read_mark(MarkKind::END, at, mark) == last.value;
-    }
+    run.last = Sequence(sequence.value - 1);
+    if (!run.reaches_mark)
+        run.reaches_mark = MORTAR_TRY(is_closed_by_mark(fiber, run.end_offset, run.last));
     return std::optional(run);
 }
 

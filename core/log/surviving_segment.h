@@ -1,6 +1,7 @@
 // SurvivingSegment reads the intact records of one segment file in order, and passes over those that are corrupt.
 // A checksum does not prove that a record belongs here: it may be the payload of a message, or part of a block that was meant for
 // another log. After corruption, reading therefore continues only where the layout confirms it; see `resume`.
+// A write that leads to a mark of another log counts only as far as the block with its own mark.
 // Errors:   those of Disk. A file that is missing, unreadable or another log's has no more records.
 // Suspends: what takes Fiber&.
 #pragma once
@@ -43,7 +44,7 @@ class SurvivingSegment {
     bool has_head() const { return has_head_; }
     // Of the first record that the latest `next` has passed over, if that much of it is left.
     const std::optional<CorruptHead>& corrupt_head() const { return corrupt_head_; }
-    // Once `next` has returned nothing: the last record that the file's end mark names, or 0.
+    // Once `next` has returned nothing: the last record that the file's end mark names, or that was passed over as foreign, or 0.
     Sequence marked_last() const { return marked_last_; }
     // Then too: the file shows that it held more than its records and its end mark account for.
     bool has_torn_end() const { return has_torn_end_; }
@@ -57,10 +58,25 @@ class SurvivingSegment {
         // The first record in the first of its blocks that a checksum ties to the next block.
         std::optional<RecordScan::Found> tied = {};
         bool reaches_mark = false;  // the file continues it after a mark, or ends with it
+        Sequence last = {};
+    };
+
+    // Where the consecutive records end that the scan is in.
+    struct Write {
+        std::uint64_t end_offset = 0;
+        Sequence last = {};
+        bool is_foreign = false;  // a mark of another log continues them
     };
 
     explicit SurvivingSegment(Extent extent) : extent_(extent), next_(extent.base) {}
     MaybeFound read_next(Fiber& fiber);
+    // Sets write_ for the record that the scan has just returned.
+    Result<void> examine_write(Fiber& fiber, const RecordScan::Found& found);
+    Result<bool> is_continued_by_foreign_mark(Fiber& fiber, std::uint64_t end_offset,
+                                              Sequence last);
+    Result<bool> has_own_mark(Fiber& fiber, std::uint64_t block_offset);
+    Result<bool> leads_to_mark(Fiber& fiber, Run run);
+    Result<bool> is_closed_by_mark(Fiber& fiber, std::uint64_t end_offset, Sequence last);
     MaybeFound resume(Fiber& fiber);
     MaybeFound step_over(Fiber& fiber);
     MaybeFound search_bytes(Fiber& fiber, std::uint64_t end_offset);
@@ -75,6 +91,7 @@ class SurvivingSegment {
     std::shared_ptr<File> file_;
     Layout layout_;
     std::optional<RecordScan> scan_;  // nothing at the end
+    Write write_;
     bool has_head_ = false;
     std::optional<CorruptHead> corrupt_head_;
     Sequence marked_last_;

@@ -484,7 +484,9 @@ void Broker::build_kafka() {
         parts.memory.kafka_group_bytes / 2, options_.kafka_producer_epoch_max};
     const auto node_index = static_cast<std::uint64_t>(std::ranges::count_if(
         config.peers, [&](const PeerConfig& peer) { return peer.node_id < config.node_id; }));
-    const kafka::TermOptions options{groups, transactions, node_index};
+    kafka::TermOptions options{groups, transactions, node_index};
+    if (parts.forks != nullptr)
+        options.forced_epoch = std::bind_front(&ForkGuard::last_forced_epoch, parts.forks.get());
     const kafka::NodeParts node{env_,
                                 *parts.office,
                                 *parts.replica,
@@ -493,6 +495,7 @@ void Broker::build_kafka() {
                                 *storage.keeper(),
                                 storage.journal(),
                                 *storage.promises()};
+    parts.office->set_evidence_reader(kafka::read_evidence);
     const auto attach = [&](kafka::Terms& terms) {
         parts.office->set_term_listener(&terms);
         parts.office->groups().set_provider(

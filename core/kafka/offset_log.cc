@@ -2,7 +2,6 @@
 
 #include "core/fiber/deadline.h"
 #include "core/kafka/offset_salvage.h"
-#include "core/meta/kafka_group_record.h"
 
 namespace mortar::kafka {
 namespace {
@@ -16,25 +15,24 @@ Error not_open() {
     return make_error(ErrorCode::QUORUM_LOST, "the offsets topic must be read again");
 }
 
-bool apply_record(ByteSpan record, GroupTable& groups, TransactionTable& transactions) {
-    ByteReader reader(record);
-    const std::optional<GroupRecordHead> head = read_group_record_head(reader);
-    const bool is_valid = head && (head->is_of_transaction() ? transactions.apply(record, groups)
-                                                             : groups.apply(record));
-    if (!is_valid || (head->type == GroupRecord::GROUP_DELETED && head->group == PLACEHOLDER_GROUP))
-        transactions.doubt_all();
-    return is_valid;
-}
-
 }  // namespace
 
 Result<void> OffsetLog::open(Fiber& fiber, Use use) {
     const auto lacks_topic = [&] { return use == Use::WRITE && topic_id() == TopicId(0); };
-    if (is_open_ && !lacks_topic()) return {};
+    if (is_open_ && !lacks_topic() && !rewinder_.has_work()) return {};
     const Mutex::Guard guard =
         MORTAR_TRY(opening_.lock(fiber, deadline_after(parts_.env.clock, OPENING_WAIT_MAX)));
     if (lacks_topic()) MORTAR_TRY(create(fiber));
-    return is_open_ ? Result<void>() : load(fiber);
+    if (!is_open_) MORTAR_TRY(load(fiber));
+    return rewind_offsets(fiber);
+}
+
+Result<void> OffsetLog::rewind_offsets(Fiber& fiber) {
+    MORTAR_TRY(rewinder_.run(fiber, table_, [this](ByteSpan record) {
+        const Stored stored = append(record);
+        return stored.outcome() ? *stored.outcome() : Result<void>();
+    }));
+    return is_open_ ? Result<void>() : not_open();
 }
 
 Result<void> OffsetLog::create(Fiber& fiber) {
@@ -52,8 +50,8 @@ Result<void> OffsetLog::create(Fiber& fiber) {
 
 Result<void> OffsetLog::load(Fiber& fiber) {
     if (parts_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
-    GroupTable table;
-    TransactionTable transactions(parts_.cluster_digest);
+    OffsetReplay replay{TransactionTable(parts_.cluster_digest)};
+    OffsetRewinder rewinder(parts_.env.log, parts_.view, parts_.forced_epoch);
     std::uint64_t log_bytes = 0;
     if (topic_id() != TopicId(0)) {
         const PartitionIndex partition = key().partition;
@@ -64,7 +62,8 @@ Result<void> OffsetLog::load(Fiber& fiber) {
                 fiber, topic_id(), {partition, next}, UINT32_MAX, OFFSET_STEP_BYTES));
             for (const Record& record : batch.records) {
                 log_bytes += record_bytes(record);
-                if (apply_record(record.value, table, transactions)) continue;
+                rewinder.on_record(record);
+                if (replay.apply(record)) continue;
                 parts_.env.log.error("kafka_offsets_undecodable",
                                      {{"sequence", std::to_string(record.sequence.value)}});
             }
@@ -72,8 +71,13 @@ Result<void> OffsetLog::load(Fiber& fiber) {
             parts_.env.scheduler.yield_if_due(fiber);
         }
     }
-    table_ = std::move(table);
-    transactions_ = std::move(transactions);
+    unmarked_commits_ = MORTAR_TRY(
+        find_unmarked_commits(fiber, parts_.partitions, replay,
+                              rewinder.is_first_after_election() ? &parts_.env.log : nullptr));
+    rewinder.on_loaded(replay.groups);
+    rewinder_ = std::move(rewinder);
+    table_ = std::move(replay.groups);
+    transactions_ = std::move(replay.transactions);
     log_bytes_ = log_bytes;
     last_append_ = Stored::decided({});
     is_open_ = true;
@@ -98,7 +102,7 @@ Stored OffsetLog::append(ByteSpan record) {
         }));
     is_appending_ = false;
     if (stored.outcome()) return stored;
-    const bool is_valid = apply_record(record, table_, transactions_);
+    const bool is_valid = apply_offsets_record(record, table_, transactions_);
     MORTAR_ASSERT(is_valid);
     log_bytes_ += record_bytes(0, record.size());
     last_append_ = stored;

@@ -9,8 +9,9 @@
 #pragma once
 
 #include "core/fiber/mutex.h"
+#include "core/kafka/offset_rewinder.h"
 #include "core/kafka/ticket.h"
-#include "core/kafka/transaction_table.h"
+#include "core/kafka/unmarked_commits.h"
 #include "core/partition/topic_keeper.h"
 #include "core/produce/publish.h"
 #include "core/read/topic_reader.h"
@@ -38,6 +39,7 @@ class OffsetLog {
         Journal& journal;
         bool has_peers;
         std::uint64_t cluster_digest;
+        LeaderEpoch forced_epoch = {};  // as in OffsetRewinder
     };
     enum class Use : std::uint8_t { READ, WRITE };
 
@@ -54,6 +56,8 @@ class OffsetLog {
     std::uint64_t load_count() const { return load_count_; }
     const GroupTable& table() const { return table_; }
     const TransactionTable& transactions() const { return transactions_; }
+    // As of the last load.
+    const std::vector<UnmarkedCommit>& unmarked_commits() const { return unmarked_commits_; }
     void complete_transaction(std::string_view id) { transactions_.complete(id); }
     void forget_deleted_topics() { table_.forget_deleted_topics(parts_.metadata.catalog()); }
 
@@ -72,6 +76,7 @@ class OffsetLog {
     PartitionKey key() const { return {topic_id(), PartitionIndex(0)}; }
     Result<void> create(Fiber& fiber);
     Result<void> load(Fiber& fiber);
+    Result<void> rewind_offsets(Fiber& fiber);
     Result<void> restate_all(Fiber& fiber);
     Result<void> restate(Fiber& fiber, const std::vector<ByteVector>& records,
                          std::uint64_t& step_bytes);
@@ -87,6 +92,8 @@ class OffsetLog {
     std::uint64_t load_count_ = 0;
     GroupTable table_;
     TransactionTable transactions_;
+    std::vector<UnmarkedCommit> unmarked_commits_;
+    OffsetRewinder rewinder_{parts_.env.log, parts_.view, parts_.forced_epoch};
     std::uint64_t log_bytes_ = 0;  // about those of the records that are not trimmed
     Stored last_append_ = Stored::decided({});
 };

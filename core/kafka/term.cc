@@ -3,7 +3,7 @@
 namespace mortar::kafka {
 namespace {
 
-OffsetLog::Parts log_parts(const NodeParts& node, Term& term) {
+OffsetLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions& options) {
     const peer::ClusterId& id = node.promises.cluster_id();
     const std::uint64_t digest = load_be<std::uint64_t>(&id[0]) ^ load_be<std::uint64_t>(&id[8]);
     return {node.env,       node.metadata,
@@ -11,7 +11,7 @@ OffsetLog::Parts log_parts(const NodeParts& node, Term& term) {
             term.retention, term.view,
             term.reader,    node.partitions,
             node.journal,   !node.replica.is_single(),
-            digest};
+            digest,         options.forced_epoch ? options.forced_epoch() : LeaderEpoch()};
 }
 
 }  // namespace
@@ -23,8 +23,8 @@ Term::Term(const NodeParts& node, Serving& services, RetentionService& retention
       retention(retention_service),
       view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
       reader(node.env, view, *serving.messages, options.groups.check_lease),
-      coordinator(log_parts(node, *this), options.groups),
-      transactions(log_parts(node, *this), coordinator, options.transactions,
+      coordinator(log_parts(node, *this, options), options.groups),
+      transactions(log_parts(node, *this, options), coordinator, options.transactions,
                    std::move(new_producer_id)) {}
 
 Terms::Terms(const NodeParts& node, TermOptions options, bool has_listener)

@@ -26,6 +26,8 @@ struct TermOptions {
     Coordinator::Options groups;
     TransactionOptions transactions;
     std::uint64_t node_index = 0;  // among the cluster's nodes
+    // As in OffsetRewinder. Null on a single node.
+    std::function<LeaderEpoch()> forced_epoch = nullptr;
 };
 
 struct Term {

@@ -71,6 +71,17 @@ void TransactionPartitions::abort_orphan(PartitionKey key, Producer producer) {
     append_marker(key, producer, false);
 }
 
+bool TransactionPartitions::commit_orphan(PartitionKey key, const OpenTransaction& open) {
+    const Producer producer = producer_of(open);
+    const OpenTransaction* found = find_open(key, producer.id);
+    if (found == nullptr || *found != open) return false;
+    append_marker(key, producer, true);
+    if (find_open(key, producer.id) == nullptr)
+        env_.log.warn("transaction_commit_restored",
+                      {{"log", log_name(key)}, {"first", std::to_string(open.first.value)}});
+    return true;
+}
+
 void TransactionPartitions::append_marker(PartitionKey key, Producer producer, bool is_commit) {
     const Marker marker{ProducerId(static_cast<std::uint64_t>(producer.id)),
                         static_cast<std::uint16_t>(producer.producer_epoch), is_commit};

@@ -32,6 +32,8 @@ class TransactionPartitions {
     void mark(const Transaction& transaction, Unmarked& unmarked);
     // For batches that belong to no transaction of the coordinator. The log may refuse the marker.
     void abort_orphan(PartitionKey key, Producer producer);
+    // False, and nothing is appended, unless the partition still has exactly these batches open. The log may refuse the marker.
+    bool commit_orphan(PartitionKey key, const OpenTransaction& open);
     // Until the partition may have changed, but only briefly. CANCELLED.
     Result<void> wait(Fiber& fiber, PartitionKey key) const;
 

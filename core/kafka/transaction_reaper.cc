@@ -84,6 +84,7 @@ bool TransactionReaper::sweep(PartitionKey key) {
 }
 
 bool TransactionReaper::sweep(PartitionKey key, Producer producer) {
+    if (store_.mark_if_committed(key, producer)) return false;
     if (const std::optional<std::string_view> id = store_.table().id_of(producer.id)) {
         const Transaction& transaction = store_.at(*id);
         const Producer writer =

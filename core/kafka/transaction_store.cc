@@ -33,6 +33,9 @@ void TransactionStore::adopt_table() {
         const auto current = each++;
         if (table().find(current->first) == nullptr) forget(current);
     }
+    // This comes before any request, because the producer's next batch or marker would join them.
+    for (const auto& [key, open] : log_.unmarked_commits())
+        partitions_.commit_orphan(key, open);
     const Stored committed = Stored::decided({});
     for (const auto& [id, transaction] : table().all()) {
         on_new_state(id, committed);
@@ -87,6 +90,14 @@ void TransactionStore::advance(std::string_view id) {
     ending.is_completion_unsaved = true;
     recharge(id);
     schedule(id);
+}
+
+bool TransactionStore::mark_if_committed(PartitionKey key, Producer producer) {
+    for (const UnmarkedCommit& commit : log_.unmarked_commits()) {
+        if (commit.key == key && producer_of(commit.open) == producer)
+            return partitions_.commit_orphan(key, commit.open);
+    }
+    return false;
 }
 
 bool TransactionStore::try_to_erase(std::string_view id) {

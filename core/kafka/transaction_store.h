@@ -65,6 +65,8 @@ class TransactionStore {
     void save_age(std::string_view id);
     // If its decision is committed, writes its markers, and completes it once they are readable.
     void advance(std::string_view id);
+    // Whether the producer has one of the log's unmarked commits open there. If so, it appends the marker.
+    bool mark_if_committed(PartitionKey key, Producer producer);
     bool try_to_erase(std::string_view id);
     void schedule(std::string_view id);
 

@@ -1,5 +1,7 @@
 #include "core/partition/survey.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "core/batch/extensions.h"
@@ -25,10 +27,17 @@ LogContent content_of(const Topic& topic) {
     return topic.is_internal() ? LogContent::KAFKA_GROUPS : LogContent::MESSAGES;
 }
 
+std::string describe_guess(Sequence first, bool is_commit) {
+    return fmt::format(
+        "the outcome of the transaction that begins at sequence {} is unknown, so it counts as {}",
+        first.value, is_commit ? "committed" : "aborted");
+}
+
 Result<LogSurvey> LogSurvey::begin(Fiber& fiber, const SurvivingRecords& own,
-                                   const Catalog& catalog, PartitionKey key) {
+                                   const Catalog& catalog, PartitionKey key,
+                                   const KafkaEvidence& evidence) {
     const Topic& topic = *catalog.find_topic(key.topic_id);
-    LogSurvey survey(own);
+    LogSurvey survey(own, key, evidence);
     survey.content_ = content_of(topic);
     survey.hidden_ = topic.log_trimmed_through(key.partition.value);
     survey.files_start_ = own.trimmed().last;
@@ -60,6 +69,21 @@ Result<void> LogSurvey::load_windows(Fiber& fiber) {
 }
 
 Result<void> LogSurvey::read_all(Fiber& fiber, const ReadSurvivors& read) {
+    const LogEnd start = end_;
+    ProducerWindows start_windows = windows_.clone();
+    is_first_reading_ = true;
+    MORTAR_TRY(read_once(fiber, read));
+    is_first_reading_ = false;
+    if (sequels_.is_empty()) return {};
+    advance(start);
+    windows_ = std::move(start_windows);
+    holes_.clear();
+    batches_.clear();
+    unix_ms_ = event_unix_ms_ = invisible_count_ = 0;
+    return read_once(fiber, read);
+}
+
+Result<void> LogSurvey::read_once(Fiber& fiber, const ReadSurvivors& read) {
     while (true) {
         const RecordBytes records = MORTAR_TRY(read(fiber, end_.last.next()));
         if (records.parts.empty()) return {};
@@ -76,14 +100,43 @@ Result<void> LogSurvey::add(Fiber& fiber, const Record& record) {
     }
     MORTAR_TRY(
         add_holes(fiber, {Sequence(record.sequence.value - 1), record.leader_epoch}, &record));
+    if (is_first_reading_) sequels_.on_record(record);
+    if (is_transactional(record)) count_transactional(record);
     windows_.on_record(record, record.sequence);
     unix_ms_ = latest_time_of(record);
     event_unix_ms_ = latest_event_time_of(record);
     if (content_ == LogContent::CHUNKS) {
         if (const Result<ChunkHead> head = chunk_head_of(record); head.ok()) last_chunk_ = *head;
     }
-    advance({record.last(), record.leader_epoch});
+    readable_end_ = {record.last(), record.leader_epoch};
+    advance(readable_end_);
     return {};
+}
+
+void LogSurvey::count_transactional(const Record& record) {
+    const std::uint64_t count =
+        std::min(record.span, sequence_distance(std::min(hidden_, record.last()), record.last()));
+    if (const std::optional<Marker> marker = marker_of(record)) {
+        invisible_count_ += count;
+        return count_ending(record.producer_id, marker->is_commit);
+    }
+    Batches& batches = batches_[record.producer_id];
+    batches = {record.leader_epoch, batches.message_count + count};
+}
+
+void LogSurvey::count_ending(ProducerId producer_id, bool is_commit) {
+    const auto ended = batches_.extract(producer_id);
+    if (!ended.empty() && !is_commit) invisible_count_ += ended.mapped().message_count;
+}
+
+std::uint64_t LogSurvey::invisible_count() const {
+    std::uint64_t count = invisible_count_;
+    for (const auto& [first, open] : windows_.transactions().open()) {
+        const auto batches = batches_.find(open.producer_id);
+        if (batches != batches_.end() && guessed_.contains(first))
+            count += batches->second.message_count;
+    }
+    return count;
 }
 
 Result<void> LogSurvey::extend_to(Fiber& fiber, LogEnd reached) {
@@ -124,42 +177,70 @@ Result<void> LogSurvey::add_holes(Fiber& fiber, LogEnd through, const Record* ne
 
 Result<void> LogSurvey::end_transactions(Fiber& fiber, Hole& hole) {
     TransactionIndex& transactions = windows_.transactions();
-    if (transactions.open().empty()) return {};
+    if (is_first_reading_) sequels_.on_hole(hole, transactions);
+    if (is_first_reading_ || transactions.open().empty()) return {};
     std::optional<CorruptHead> head = MORTAR_TRY(own_->corrupt_head(fiber, hole.first));
     if (head && head->span != hole.count()) head.reset();
     if (head && !may_be_marker(*head)) return {};
     const OpenTransaction* named = head ? transactions.find_open(head->producer_id) : nullptr;
+    std::vector<Interrupted> interrupted;
     for (const auto& [first, open] : transactions.open()) {
         if (named != nullptr && named != &open) continue;
-        const std::optional<bool> is_commit = saved_outcome(open, hole);
-        if (!is_commit) continue;
-        hole.markers.push_back({open.producer_id, open.generation, *is_commit});
-        if (saved_.through < hole.last && open.last > hidden_) doubtful_.push_back(first);
+        interrupted.push_back(look_up(open, hole));
+        std::optional<bool>& ends_here = interrupted.back().ends_here;
+        if (named != nullptr && !ends_here.has_value()) ends_here = true;
     }
-    std::ranges::stable_sort(hole.markers, {}, &Marker::is_commit);
-    if (hole.markers.size() > hole.count()) {
-        can_fill_holes_ = can_fill_holes_ && hole.markers[hole.count()].is_commit;
-        hole.markers.resize(hole.count());
-    }
-    for (std::size_t i = 0; i < hole.markers.size(); ++i) {
-        const Marker& marker = hole.markers[i];
-        transactions.on_marker(marker.producer_id, hole.first.plus(i), marker.is_commit);
+    const MarkerChoice choice = choose_markers(hole, interrupted);
+    can_fill_holes_ = can_fill_holes_ && choice.has_room;
+    for (const auto& [open, has_marker, is_commit, is_guess] : choice.verdicts) {
+        // A guess at an earlier hole stays one, but its outcome may change.
+        if ((is_guess && open.last > hidden_) || guessed_.contains(open.first))
+            guessed_[open.first] = is_commit;
+        if (!has_marker) continue;
+        transactions.on_marker(open.producer_id, hole.first.plus(hole.markers.size()), is_commit);
+        hole.markers.push_back({open.producer_id, open.generation, is_commit});
+        count_ending(open.producer_id, is_commit);
     }
     return {};
 }
 
-// Whether the hole commits or aborts the transaction. Nothing if that goes on after it.
-std::optional<bool> LogSurvey::saved_outcome(const OpenTransaction& open, const Hole& hole) const {
-    if (saved_.through < hole.last) return false;
+std::optional<KnownOutcome> LogSurvey::known_outcome(const OpenTransaction& open) const {
+    const auto batches = batches_.find(open.producer_id);
+    return evidence_->outcome_of(
+        key_, open, batches == batches_.end() ? LeaderEpoch() : batches->second.last_epoch);
+}
+
+Interrupted LogSurvey::look_up(const OpenTransaction& open, const Hole& hole) const {
+    Interrupted transaction{open, sequels_.of(open)};
+    if (const std::optional<KnownOutcome> known = known_outcome(open)) {
+        const Sequel& sequel = transaction.sequel;
+        transaction.is_commit = known->is_commit;
+        if (known->last > hole.last) {
+            transaction.ends_here = false;
+        } else if (known->is_commit && sequel.next == Sequel::Next::BATCH &&
+                   sequel.last_lost == hole.last) {
+            transaction.ends_here = true;
+        }
+    }
+    if (saved_.through >= hole.last) look_up_saved(transaction, hole);
+    return transaction;
+}
+
+void LogSurvey::look_up_saved(Interrupted& transaction, const Hole& hole) const {
+    const OpenTransaction& open = transaction.open;
     const TransactionIndex& saved = saved_.windows.transactions();
     const OpenTransaction* still_open = saved.find_open(open.producer_id);
-    if (still_open != nullptr && still_open->first <= open.last) return std::nullopt;
+    if (still_open != nullptr && still_open->first <= open.last) {
+        transaction.ends_here = false;
+        return;
+    }
+    // If the marker of a commit comes later, an early one only splits the transaction in two.
+    transaction.is_commit = true;
     for (const AbortedTransaction& aborted : saved.aborted().overlapping(open.last, open.last)) {
         if (aborted.producer_id != open.producer_id) continue;
-        return aborted.marker <= hole.last ? std::optional(false) : std::nullopt;
+        transaction.is_commit = false;
+        transaction.ends_here = aborted.marker <= hole.last;
     }
-    // If its own marker comes later, an early one only splits it in two.
-    return true;
 }
 
 // The chunks of a pass cover the source without a break, so the neighbours tell what the lost ones covered.

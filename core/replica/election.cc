@@ -452,7 +452,10 @@ void Election::log_votes(LeaderEpoch leader_epoch, const Choice& choice) const {
     if (may_force(options_)) {
         env_.log.warn("election_forced",
                       {{"leader_epoch", leader_epoch_text},
-                       {"reason", "an operator has accepted the loss of what the voters lack"}});
+                       {"reason", "an operator has accepted the loss of what the voters lack"},
+                       {"effect",
+                        "a Kafka transaction may be visible in some of its partitions and lost or "
+                        "aborted in others"}});
     }
     env_.log.info("election_decided", {{"leader_epoch", leader_epoch_text}, {"voters", voters}});
 }

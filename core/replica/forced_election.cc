@@ -90,6 +90,14 @@ void drop_unused_permissions(peer::Terms& history) {
     });
 }
 
+LeaderEpoch last_forced_epoch(const peer::Terms& history) {
+    LeaderEpoch last;
+    for (const peer::TermRecord& term : history.terms) {
+        if (is_permission(term)) last = std::max(last, term.leader_epoch);
+    }
+    return last;
+}
+
 bool was_forced_after(const peer::Terms& history, LeaderEpoch promised_epoch) {
     const LeaderEpoch established = last_established(history);
     return std::ranges::any_of(history.terms, [&](const peer::TermRecord& term) {

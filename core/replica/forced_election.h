@@ -21,6 +21,8 @@ Result<void> permit_forced_election(Fiber& fiber, Disk& disk, Promise state);
 
 bool permits_forced_election(const peer::Terms& history, NodeId node);
 void drop_unused_permissions(peer::Terms& history);
+// Later epochs follow the last forced election. 0 if the history has none.
+LeaderEpoch last_forced_epoch(const peer::Terms& history);
 // Whether the history went on by force without a node that has promised no more than this epoch.
 bool was_forced_after(const peer::Terms& history, LeaderEpoch promised_epoch);
 

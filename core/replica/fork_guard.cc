@@ -189,6 +189,10 @@ bool ForkGuard::may_force(NodeId self) const {
     return permits_forced_election(known, self);
 }
 
+LeaderEpoch ForkGuard::last_forced_epoch() const {
+    return mortar::last_forced_epoch(own_);
+}
+
 void ForkGuard::on_elected(const Votes& votes, std::uint64_t incarnation) {
     peer::TermRecord term{{}, store_.installed_epoch(), incarnation};
     for (const auto& [node, vote] : votes) {

@@ -48,6 +48,7 @@ class ForkGuard {
     bool have_forked(const Votes& votes) const;
     // An operator has permitted this node a forced election (forced_election.h), and no term has been established since.
     bool may_force(NodeId self) const;
+    LeaderEpoch last_forced_epoch() const;
     // These follow PromiseStore::install.
     void on_elected(const Votes& votes, std::uint64_t incarnation);
     void on_installed();

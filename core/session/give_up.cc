@@ -7,10 +7,27 @@
 #include "core/fiber/deadline.h"
 #include "core/produce/publish.h"
 #include "core/replica/offline_logs.h"
+#include "core/replica/surviving_replicas.h"
 #include "core/retention/companions.h"
 
 namespace mortar {
 namespace {
+
+constexpr std::size_t NAMED_GUESS_COUNT_MAX = 20;
+
+std::string describe_guesses(const GuessedOutcomes& guessed) {
+    std::string text;
+    std::size_t count = 0;
+    for (const auto& [first, is_commit] : guessed) {
+        if (count > 0) text += "; ";
+        if (count == NAMED_GUESS_COUNT_MAX)
+            return text + fmt::format("the leader's log names {} more (transaction_outcome_lost)",
+                                      guessed.size() - count);
+        text += describe_guess(first, is_commit);
+        ++count;
+    }
+    return text;
+}
 
 wire::ManageResult loss_result(Sequence through, Sequence last) {
     return {.removed_count = through.value,
@@ -62,14 +79,17 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
     if (!partition->is_offline() && !replica_.is_single())
         return make_error(ErrorCode::QUORUM_LOST, "a peer may still repair the partition: retry");
 
+    const LeaderEpoch end_epoch = partition->end().leader_epoch;
+    const KafkaEvidence evidence = MORTAR_TRY(kafka_evidence_for(fiber, log));
     const Catalog& catalog = metadata_.catalog();
-    const Sequence known_end =
-        catalog.known_end(*catalog.find_topic(log.topic_id), log.partition.value);
-    const Sequence committed = std::max(known_end, delivered_through(log));
+    const Topic* topic = catalog.find_topic(log.topic_id);
+    if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
+    const Sequence committed = std::max({catalog.known_end(*topic, log.partition.value),
+                                         delivered_through(log), evidence.reached(log, end_epoch)});
     const GiveUpPlan trimming = MORTAR_TRY(
         replica_.offline_logs().plan(fiber, log, committed, catalog.features().stored_batches));
     const std::optional<FillPlan> filling =
-        MORTAR_TRY(filler_.plan(fiber, log, trimming, committed, leader_epoch));
+        MORTAR_TRY(filler_.plan(fiber, log, trimming, committed, leader_epoch, evidence));
     const wire::ManageResult loss =
         MORTAR_TRY(filling ? fill_holes(fiber, key, *filling, request, leader_epoch)
                            : trim(fiber, key, log, trimming, request, leader_epoch));
@@ -88,7 +108,10 @@ Result<wire::ManageResult> GiveUpHandler::fill_holes(Fiber& fiber, PartitionKey 
         loss_result(trimmed, plan.log == key ? plan.last : partition->end().last);
     const PartitionCompaction& state =
         metadata_.catalog().find_topic(key.topic_id)->compaction.of(key.partition.value);
-    loss.kept_count -= std::min(loss.kept_count, plan.lost_count(state, trimmed));
+    loss.kept_count -=
+        std::min(loss.kept_count, plan.lost_count(state, trimmed) + plan.invisible_count);
+    if (!plan.guessed.empty())
+        loss.hold = {RetentionHold::Kind::TRANSACTION, describe_guesses(plan.guessed)};
     if (request.action != wire::ManageAction::GIVE_UP) return loss;
     MORTAR_TRY(check_confirmed(request, trimmed, trimmed));
     MORTAR_TRY(
@@ -159,6 +182,21 @@ Result<Sequence> GiveUpHandler::trimmed_through(PartitionKey key) const {
             fmt::format("the topic has {} partitions, numbered from 0", topic->partition_count));
     }
     return topic->retention.trimmed_through(key.partition.value);
+}
+
+// The offsets topic may be damaged too, so this does not ask the coordinator.
+Result<KafkaEvidence> GiveUpHandler::kafka_evidence_for(Fiber& fiber, PartitionKey log) {
+    const Catalog& catalog = metadata_.catalog();
+    const PartitionKey offsets{catalog.kafka_offsets_topic(), PartitionIndex(0)};
+    if (!read_evidence_ || offsets.topic_id == TopicId(0) ||
+        content_of(*catalog.find_topic(log.topic_id)) != LogContent::MESSAGES)
+        return KafkaEvidence();
+    SurvivorSources sources = replica_.offline_logs().survivor_sources(offsets);
+    sources.needs_all_peers = false;
+    SurvivingReplicas replicas = MORTAR_TRY(SurvivingReplicas::open(fiber, sources, offsets));
+    return read_evidence_(fiber, catalog, [&replicas](Fiber& own, Sequence from) {
+        return replicas.read(own, from);
+    });
 }
 
 // A group would skip new messages with these sequences.

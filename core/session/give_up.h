@@ -20,13 +20,15 @@ namespace mortar {
 class GiveUpHandler {
   public:
     GiveUpHandler(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& groups,
-                  RetentionService& retention, ReplicaNode& replica)
+                  RetentionService& retention, ReplicaNode& replica,
+                  ReadKafkaEvidence read_evidence)
         : clock_(env.clock),
           metadata_(metadata),
           partitions_(partitions),
           groups_(groups),
           retention_(retention),
           replica_(replica),
+          read_evidence_(std::move(read_evidence)),
           filler_(env.log, metadata, partitions, replica.offline_logs()) {}
 
     Result<wire::ManageResult> handle(Fiber& fiber, TopicId topic_id, const wire::Manage& request);
@@ -45,6 +47,7 @@ class GiveUpHandler {
     Result<void> drop(Fiber& fiber, PartitionKey key, Sequence through);
     Result<Sequence> trimmed_through(PartitionKey key) const;
     Sequence delivered_through(PartitionKey key) const;
+    Result<KafkaEvidence> kafka_evidence_for(Fiber& fiber, PartitionKey log);
 
     const Clock& clock_;
     MetadataLog& metadata_;
@@ -52,6 +55,7 @@ class GiveUpHandler {
     GroupStore& groups_;
     RetentionService& retention_;
     ReplicaNode& replica_;
+    ReadKafkaEvidence read_evidence_;
     HoleFiller filler_;
     Mutex executing_;
 };

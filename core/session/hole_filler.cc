@@ -53,7 +53,8 @@ Result<Partition*> HoleFiller::find(PartitionKey key) const {
 
 Result<std::optional<FillPlan>> HoleFiller::plan(Fiber& fiber, PartitionKey key,
                                                  const GiveUpPlan& trimming, Sequence committed,
-                                                 LeaderEpoch leader_epoch) {
+                                                 LeaderEpoch leader_epoch,
+                                                 const KafkaEvidence& evidence) {
     const std::optional<FillPlan> none;
     const std::shared_ptr<PartitionLog> log = MORTAR_TRY(find(key))->shared_log();
     const Catalog& catalog = metadata_.catalog();
@@ -67,7 +68,8 @@ Result<std::optional<FillPlan>> HoleFiller::plan(Fiber& fiber, PartitionKey key,
     MORTAR_TRY(offline_.prepare(keeper->node_id));
     if (!latest_ || latest_->key != key || latest_->log.lock() != log ||
         latest_->claims != claims || (latest_->plan && latest_->plan->last < committed)) {
-        const Result<std::optional<FillPlan>> made = survey(fiber, key, {committed, leader_epoch});
+        const Result<std::optional<FillPlan>> made =
+            survey(fiber, key, {committed, leader_epoch}, evidence);
         if (made.is(ErrorCode::UPGRADE_REQUIRED) || made.is(ErrorCode::DAMAGED)) {
             log_.warn("holes_not_filled",
                       {{"log", log_name(key)}, {"reason", made.error().to_string()}});
@@ -81,14 +83,14 @@ Result<std::optional<FillPlan>> HoleFiller::plan(Fiber& fiber, PartitionKey key,
     return prefers_trimming ? none : latest_->plan;
 }
 
-Result<std::optional<FillPlan>> HoleFiller::survey(Fiber& fiber, PartitionKey key,
-                                                   LogEnd committed) {
+Result<std::optional<FillPlan>> HoleFiller::survey(Fiber& fiber, PartitionKey key, LogEnd committed,
+                                                   const KafkaEvidence& evidence) {
     SurvivingReplicas replicas =
         MORTAR_TRY(SurvivingReplicas::open(fiber, offline_.survivor_sources(key), key));
     const LogEnd claimed = MORTAR_TRY(find(key))->end();
     FillPlan plan{key, content_of(*metadata_.catalog().find_topic(key.topic_id)), {}, {}};
     LogSurvey survey =
-        MORTAR_TRY(LogSurvey::begin(fiber, replicas.own(), metadata_.catalog(), key));
+        MORTAR_TRY(LogSurvey::begin(fiber, replicas.own(), metadata_.catalog(), key, evidence));
     MORTAR_TRY(survey.read_all(
         fiber, [&replicas](Fiber& own, Sequence from) { return replicas.read(own, from); }));
     MORTAR_TRY(survey.extend_to(fiber, claimed));
@@ -101,9 +103,12 @@ Result<std::optional<FillPlan>> HoleFiller::survey(Fiber& fiber, PartitionKey ke
     plan.last = survey.end().last;
     for (const Hole& hole : plan.holes)
         log_hole(log_, "records_unreadable", key, hole);
-    for (const Sequence first : survey.doubtful_transactions())
-        log_.warn("transaction_outcome_lost",
-                  {{"log", log_name(key)}, {"first", std::to_string(first.value)}});
+    plan.guessed = survey.guessed_outcomes();
+    plan.invisible_count = survey.invisible_count();
+    for (const auto& [first, is_commit] : plan.guessed)
+        log_.warn("transaction_outcome_lost", {{"log", log_name(key)},
+                                               {"first", std::to_string(first.value)},
+                                               {"counts_as", is_commit ? "committed" : "aborted"}});
     return std::optional(std::move(plan));
 }
 

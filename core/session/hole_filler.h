@@ -22,6 +22,8 @@ struct FillPlan {
     LogContent content = LogContent::MESSAGES;
     std::vector<Hole> holes;
     Sequence last;  // where the log ends afterwards
+    GuessedOutcomes guessed = {};
+    std::uint64_t invisible_count = 0;  // as in LogSurvey
 
     // How many of the partition's sequences after `hidden` it loses.
     std::uint64_t lost_count(const PartitionCompaction& compaction, Sequence hidden) const;
@@ -35,7 +37,8 @@ class HoleFiller {
 
     // Nothing if `trimming` must be carried out instead, or loses no more. committed: the log is known to have reached it.
     Result<std::optional<FillPlan>> plan(Fiber& fiber, PartitionKey key, const GiveUpPlan& trimming,
-                                         Sequence committed, LeaderEpoch leader_epoch);
+                                         Sequence committed, LeaderEpoch leader_epoch,
+                                         const KafkaEvidence& evidence);
     // If this replica turns out not to fit the plan, the next plan for it is nothing.
     Result<void> fill(Fiber& fiber, const FillPlan& plan);
 
@@ -46,7 +49,8 @@ class HoleFiller {
         std::vector<ReplicaClaim> claims;
         std::optional<FillPlan> plan;
     };
-    Result<std::optional<FillPlan>> survey(Fiber& fiber, PartitionKey key, LogEnd committed);
+    Result<std::optional<FillPlan>> survey(Fiber& fiber, PartitionKey key, LogEnd committed,
+                                           const KafkaEvidence& evidence);
     Result<void> mend_all(Fiber& fiber, const FillPlan& plan);
     Result<void> extend(Fiber& fiber, const FillPlan& plan);
     void append_stand_ins(const FillPlan& plan, ByteVector& into, Sequence from,

@@ -131,7 +131,7 @@ void LeaderOffice::build_handlers() {
     declare_ = std::make_unique<DeclareHandler>(metadata_, *topics_);
     if (options_.convert_directory) {
         give_up_ = std::make_unique<GiveUpHandler>(env_, metadata_, partitions_, delivery_->store(),
-                                                   *retention_, *replica_);
+                                                   *retention_, *replica_, read_evidence_);
         manage_ = std::make_unique<ManageHandler>(
             metadata_, *topics_, *retention_, *give_up_, *replica_, options_.format_max,
             std::bind_front(&LeaderOffice::prepare_format, this));

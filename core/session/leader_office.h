@@ -13,6 +13,7 @@
 #include "core/compact/compaction_options.h"
 #include "core/compact/compaction_status.h"
 #include "core/fiber/group.h"
+#include "core/partition/kafka_evidence.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/node.h"
 #include "core/session/gate.h"
@@ -43,6 +44,7 @@ class LeaderOffice final : public Office, public Gate {
     // Who knows whether this node leads; before the first term.
     void set_replica(ReplicaNode* replica) { replica_ = replica; }
     void set_term_listener(TermListener* listener) { term_listener_ = listener; }
+    void set_evidence_reader(ReadKafkaEvidence read) { read_evidence_ = std::move(read); }
     GroupDirectory& groups() { return groups_; }
     void on_applied(const Mutation& mutation);
 
@@ -78,6 +80,7 @@ class LeaderOffice final : public Office, public Gate {
     GroupDirectory groups_{metadata_};
     ReplicaNode* replica_ = nullptr;
     TermListener* term_listener_ = nullptr;
+    ReadKafkaEvidence read_evidence_;
     bool are_followers_full_ = false;
     std::unique_ptr<ProducePace> pace_;
     std::unique_ptr<MessageReader> messages_;

@@ -81,6 +81,10 @@ void print_possible_loss(const Promise& state) {
     for (const LogMark& mark : state.marks)
         print_stderr("- {}\n", describe_mark(mark));
     print_stderr(
+        "Each partition is recovered by itself, so a committed Kafka transaction may be visible in "
+        "some of its partitions\nand lost or aborted in others. A Kafka group that is beyond the "
+        "end "
+        "of a partition moves back to that end.\n"
         "Lost sequences are used again. A node that returns later with its old data is refused "
         "until you empty its directory.\n");
 }

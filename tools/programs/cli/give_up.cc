@@ -17,11 +17,13 @@ constexpr Duration GIVE_UP_PATIENCE = seconds(300);
 std::string describe_loss(const TopicsGiveUp& arguments, const wire::ManageResult& loss,
                           Sequence first_before) {
     const bool is_trimmed = first_before.value <= loss.removed_count && loss.removed_count > 0;
-    return fmt::format("partition {} of {} will begin at sequence {} and keep {}; {}",
+    const std::string guesses = loss.hold.group.empty() ? "" : "; " + displayable(loss.hold.group);
+    return fmt::format("partition {} of {} will begin at sequence {} and keep {}; {}{}",
                        arguments.partition, arguments.name, loss.removed_count + 1,
                        counted(loss.kept_count, "message"),
                        is_trimmed ? "all earlier ones, readable or not, are never delivered again"
-                                  : "gaps take the place of those that no node can read");
+                                  : "gaps take the place of those that no node can read",
+                       guesses);
 }
 
 }  // namespace

@@ -50,9 +50,10 @@ class PartitionExport {
         const Sequence end =
             survey.windows().batches().unfinished_from().value_or(survey.end().last.next());
         MORTAR_TRY(visit(fiber, key_, hidden_, Sequence(end.value - 1), [&](const Record& record) {
-            if (is_committed(record, transactions)) print_record(record);
+            if (is_committed(record, survey)) print_record(record);
         }));
         for (const auto& [first, open] : transactions.open()) {
+            if (has_unmarked_commit(open, survey)) continue;
             directory_.findings().notes.push_back(
                 fmt::format("{}: the transaction that begins at sequence {} is still open, and is "
                             "left out",
@@ -62,11 +63,18 @@ class PartitionExport {
     }
 
   private:
-    static bool is_committed(const Record& record, const TransactionIndex& transactions) {
+    static bool has_unmarked_commit(const OpenTransaction& open, const LogSurvey& survey) {
+        return survey.known_outcome(open).value_or(KnownOutcome()).is_commit;
+    }
+
+    static bool is_committed(const Record& record, const LogSurvey& survey) {
         if (!is_transactional(record)) return true;
+        if (is_marker(record)) return false;
+        const TransactionIndex& transactions = survey.windows().transactions();
         const OpenTransaction* open = transactions.find_open(record.producer_id);
-        return !is_marker(record) && (open == nullptr || record.sequence < open->first) &&
-               !transactions.aborted().covers(record.producer_id, record.sequence);
+        if (open != nullptr && record.sequence >= open->first)
+            return has_unmarked_commit(*open, survey);
+        return !transactions.aborted().covers(record.producer_id, record.sequence);
     }
 
     // The newest pass has replaced the one before it up to its cursor.

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "core/kafka/offset_replay.h"
 #include "core/log/journal_recovery.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
@@ -69,6 +70,41 @@ Result<void> DataDirectory::load(Fiber& fiber) {
         findings_.notes.emplace_back(
             "a node of a cluster lacks whatever the other two acknowledged without it, and its "
             "last records may never have been acknowledged");
+    if (!catalog().features().journal) report_missing_logs(evidence.logs);
+    return read_kafka_evidence(fiber);
+}
+
+// Without a journal, nothing outside a log's directory records that it has had messages.
+void DataDirectory::report_missing_logs(const std::set<PartitionKey>& logs) const {
+    std::size_t missing_count = 0;
+    for (const auto& [topic_id, topic] : catalog().topics()) {
+        for (std::uint16_t i = 0; !topic.is_twin() && i < topic.partition_count; ++i)
+            missing_count += logs.contains({topic_id, PartitionIndex(i)}) ? 0U : 1U;
+    }
+    if (missing_count == 0) return;
+    if (logs.empty()) {
+        findings_.losses.emplace_back(
+            "topics/ is missing or empty, so all messages and the positions of all groups are "
+            "lost, unless the broker never stored a message");
+    } else {
+        findings_.notes.push_back(
+            fmt::format("topics/ has no directory for {} of the partitions, and storage format 1 "
+                        "does not record whether those ever had messages",
+                        missing_count));
+    }
+}
+
+Result<void> DataDirectory::read_kafka_evidence(Fiber& fiber) {
+    const PartitionKey offsets{catalog().kafka_offsets_topic(), PartitionIndex(0)};
+    if (offsets.topic_id == TopicId(0)) return {};
+    // Whoever needs the topic itself reports its losses.
+    const std::size_t loss_count = findings_.losses.size();
+    SurvivingRecords records = MORTAR_TRY(open_log(fiber, offsets));
+    findings_.losses.resize(loss_count);
+    kafka_evidence_ =
+        MORTAR_TRY(kafka::read_evidence(fiber, catalog(), [&records](Fiber& own, Sequence from) {
+            return records.read(own, from);
+        }));
     return {};
 }
 
@@ -158,12 +194,14 @@ Result<SurvivingRecords> DataDirectory::open_log(Fiber& fiber, PartitionKey key)
 
 Result<LogSurvey> DataDirectory::survey(Fiber& fiber, PartitionKey key, Sequence reached) const {
     SurvivingRecords records = MORTAR_TRY(open_log(fiber, key));
-    LogSurvey survey = MORTAR_TRY(LogSurvey::begin(fiber, records, catalog(), key));
+    LogSurvey survey =
+        MORTAR_TRY(LogSurvey::begin(fiber, records, catalog(), key, kafka_evidence_));
     MORTAR_TRY(survey.read_all(
         fiber, [&records](Fiber& own, Sequence from) { return records.read(own, from); }));
     const Sequence known_end =
         catalog().known_end(*catalog().find_topic(key.topic_id), key.partition.value);
-    reached = std::max({reached, records.claimed_last(), known_end, survey.known_committed()});
+    reached = std::max({reached, records.claimed_last(), known_end, survey.known_committed(),
+                        kafka_evidence_.reached(key, survey.end().leader_epoch)});
     MORTAR_TRY(survey.extend_to(fiber, {reached, {}}));
     report_holes(key, survey, records.trimmed().last);
     if (records.is_old_copy()) {
@@ -202,10 +240,8 @@ void DataDirectory::report_holes(PartitionKey key, const LogSurvey& survey,
                    hole.chunks.last);
         }
     }
-    for (const Sequence first : survey.doubtful_transactions())
-        findings_.losses.push_back(
-            fmt::format("{}: the outcome of the transaction that begins at sequence {} is unknown",
-                        name_of(key), first.value));
+    for (const auto& [first, is_commit] : survey.guessed_outcomes())
+        findings_.losses.push_back(name_of(key) + ": " + describe_guess(first, is_commit));
     if (!survey.can_fill_holes() && !topic.is_companion())
         findings_.losses.push_back(fmt::format(
             "{}: messages of an aborted transaction may appear as committed", name_of(key)));

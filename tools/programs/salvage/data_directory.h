@@ -1,7 +1,7 @@
 // DataDirectory reads the data directory of a stopped broker, in any storage format and whatever is corrupt or missing in it.
 // It opens files only for reading.
 // Errors: INVALID_ARGUMENT if it is no data directory; LOCKED while a broker runs there; UNSUPPORTED_FORMAT; those of Disk.
-// Memory: the catalog and the journal.
+// Memory: the catalog, the journal, and the offsets and transactions of Kafka clients.
 #pragma once
 
 #include <functional>
@@ -41,12 +41,15 @@ class DataDirectory {
     Result<void> read_replica_state(Fiber& fiber);
     Result<void> read_journal(Fiber& fiber, const Manifest& progress);
     Result<std::set<PartitionKey>> list_logs(Fiber& fiber) const;
+    void report_missing_logs(const std::set<PartitionKey>& logs) const;
+    Result<void> read_kafka_evidence(Fiber& fiber);
     void report_holes(PartitionKey key, const LogSurvey& survey, Sequence files_start) const;
 
     Disk& disk_;
     Findings& findings_;
     std::optional<Features> features_;  // of the directory; nothing if its identity is lost
     RecoveredCatalog recovered_;
+    KafkaEvidence kafka_evidence_;
     std::map<PartitionKey, JournalEntry> journaled_;
     LeaderEpoch promised_epoch_;
     bool is_cluster_member_ = true;

@@ -45,6 +45,7 @@ class DirectoryArchiver {
         if (uncommitted_count_ > NAMED_UNCOMMITTED_COUNT_MAX)
             note(fmt::format("the same holds for the last records of {} more partitions",
                              uncommitted_count_ - NAMED_UNCOMMITTED_COUNT_MAX));
+        report_undecided();
         if (manifest_.taken_unix_ms == 0) manifest_.taken_unix_ms = env.clock.wall_unix_ms();
         const std::vector<ByteVector> ledger =
             groups.records(manifest_.leader_epoch, manifest_.taken_unix_ms);
@@ -78,6 +79,8 @@ class DirectoryArchiver {
         log.last = topic.is_companion() ? committed : survey.end().last;
         if (const auto incomplete = survey.windows().batches().unfinished_from())
             log.last = std::max(committed, Sequence(incomplete->value - 1));
+        note_end(log.key, topic, survey);
+        collect_undecided(log.key, survey);
         if (log.last == Sequence(0)) return {};
         manifest_.leader_epoch = std::max(manifest_.leader_epoch, survey.end().leader_epoch);
         manifest_.taken_unix_ms = std::max(manifest_.taken_unix_ms, survey.newest_unix_ms());
@@ -88,8 +91,33 @@ class DirectoryArchiver {
         }
         if (!planned.holes.empty() && planned.content == LogContent::MESSAGES) allow_gaps();
         if (!topic.is_internal())
-            note_uncommitted(log, std::max(committed, survey.known_committed()));
+            note_uncommitted(log.key, std::max(committed, survey.known_committed()),
+                             std::min(log.last, survey.readable_end().last));
         return {};
+    }
+
+    // Two nodes can have the same newest record although one of them lags in another partition.
+    void note_end(PartitionKey key, const Topic& topic, const LogSurvey& survey) {
+        const LogEnd& end = survey.readable_end();
+        if (!directory_.is_cluster_member() || topic.is_companion() || end.last == Sequence(0))
+            return;
+        note(fmt::format("{} ends at sequence {} of epoch {}", directory_.name_of(key),
+                         end.last.value, end.leader_epoch.value));
+    }
+
+    // The restored broker commits an open transaction if the coordinator's records say so, and otherwise aborts it.
+    void collect_undecided(PartitionKey key, const LogSurvey& survey) {
+        for (const auto& [first, open] : survey.windows().transactions().open()) {
+            if (!survey.known_outcome(open) && !survey.guessed_outcomes().contains(first))
+                undecided_.push_back(directory_.name_of(key) + ": " + describe_guess(first, false));
+        }
+    }
+
+    // An intact single node has every decision, so these were never committed.
+    void report_undecided() {
+        std::vector<std::string>& losses = directory_.findings().losses;
+        if (directory_.is_cluster_member() || !losses.empty())
+            losses.insert(losses.end(), undecided_.begin(), undecided_.end());
     }
 
     static LogStart start_of(const LogSurvey& survey) {
@@ -110,11 +138,11 @@ class DirectoryArchiver {
         raise_format(manifest_.catalog, FORMAT_OF_GAPS);
     }
 
-    void note_uncommitted(const BackupManifest::Log& log, Sequence committed) {
-        if (!directory_.is_cluster_member() || log.last <= committed) return;
+    void note_uncommitted(PartitionKey key, Sequence committed, Sequence last) {
+        if (!directory_.is_cluster_member() || last <= committed) return;
         if (++uncommitted_count_ > NAMED_UNCOMMITTED_COUNT_MAX) return;
         note(fmt::format("{}: this node cannot prove that sequences {} to {} were committed",
-                         directory_.name_of(log.key), committed.next().value, log.last.value));
+                         directory_.name_of(key), committed.next().value, last.value));
     }
 
     Result<void> copy(Fiber& fiber, const PlannedLog& planned) {
@@ -169,6 +197,7 @@ class DirectoryArchiver {
     BackupManifest manifest_;
     std::vector<PlannedLog> planned_;
     std::size_t uncommitted_count_ = 0;
+    std::vector<std::string> undecided_;
     ByteVector section_;
 };
 

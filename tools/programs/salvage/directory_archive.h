@@ -1,5 +1,5 @@
 // Writes a data directory as a backup archive, with stand-ins (core/partition/stand_ins.h) for the records that cannot be read.
-// It reads each log twice, because the manifest comes first and must say where each one ends.
+// It reads each log at least twice, because the manifest comes first and must say where each one ends.
 // Errors: those of DataDirectory and of the writer; DAMAGED if a log reads differently the second time.
 #pragma once
 

@@ -151,6 +151,15 @@ class Frozen(Case):
                 self.assertEqual(self.consume(restored, topic), self.export(topic))
             self.assertTrue(self.export("orders"))
 
+    def test_the_first_release_without_its_topics(self):
+        self.unpack(FROZEN / "0.1.0/one.tar.gz", "data")
+        shutil.rmtree(self.data / "topics/3")
+        self.restore()
+        self.assertIn("topics/ has no directory for 1 of the partitions", self.said)
+        shutil.rmtree(self.data / "topics")
+        self.restore(code=1)
+        self.expect_losses(["topics/ is missing or empty"])
+
     def test_a_gap_raises_the_format(self):
         self.unpack(fixture.archive(2))
         replace_in(self.segments(3), b"orders 12", b"orders !2")
@@ -267,6 +276,48 @@ class Damaged(Case):
             own.write_bytes(intact)
             overwrite(own, first * BLOCK, foreign.read_bytes()[first * BLOCK:(first + count) * BLOCK])
             self.assertEqual([value for value in values_of(self.export("orders", code=1)) if value.isupper()], [])
+
+    def start_with_siblings(self):
+        """One producer writes records of the same sizes to two partitions. Returns the first one's segment, and the bytes of both."""
+        self.start()
+        self.cli("topics", "create", "orders", "--partitions", 2)
+        self.produce("orders", [f"message {number:03} {'x' * 300}" for number in range(400)])
+        self.own = {message["value"] for message in self.consume(self.cluster, "orders") if message["partition"] == 0}
+        self.stop()
+        (own,), (sibling,) = self.segments(), self.data.glob("topics/1/1/*.seg")
+        self.assertEqual((len(self.own), own.stat().st_size), (200, sibling.stat().st_size))
+        return own, own.read_bytes(), sibling.read_bytes()
+
+    def export_first_partition(self):
+        return [message for message in self.export("orders", code=1) if message["partition"] == 0]
+
+    def test_the_end_of_a_sibling_partition_is_not_believed(self):
+        segment, own, sibling = self.start_with_siblings()
+        for first in range(2, 9):
+            segment.write_bytes(own[:first * BLOCK] + sibling[first * BLOCK:])
+            kept = self.export_first_partition()
+            self.assertEqual(set(values_of(kept)) - self.own, set())
+            self.assertGreaterEqual(len(kept), 10)
+            self.expect_losses([f"partition 0: the messages at sequences {len(kept) + 1} to 200 cannot be read"])
+
+    def test_a_shared_producer_does_not_vouch_for_blocks_between_two_corrupt_records(self):
+        segment, own, sibling = self.start_with_siblings()
+        content = bytearray(own[:5 * BLOCK] + sibling[5 * BLOCK:13 * BLOCK] + own[13 * BLOCK:])
+        # As if the two logs had different values there.
+        for offset in 5 * BLOCK, 13 * BLOCK:
+            content[offset:offset + 8] = b"distinct"
+        segment.write_bytes(content)
+        kept = self.export_first_partition()
+        self.assertEqual((set(values_of(kept)) - self.own, kept[-1]["sequence"]), (set(), 200))
+        self.assertGreater(len(kept), 100)
+
+    def test_a_corrupt_end_mark_loses_nothing(self):
+        self.start_with(values := numbered(1, 100))
+        segment, = self.segments()
+        content = bytearray(segment.read_bytes())
+        content[content.rindex(b"MMQ.") + 5] ^= 0xFF
+        segment.write_bytes(content)
+        self.expect("orders", values)
 
     def test_missing_files(self):
         self.start_with(values := numbered(1, 200, 20_000))

@@ -84,15 +84,20 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
                           "8 backups are running; an abandoned one ends after a minute");
     MORTAR_TRY(propose_unless_done(fiber, BackupStarted{backup_id}));
     const std::set<TopicId> skipped = is_partial ? lost_topics() : std::set<TopicId>();
-    // A new leader may not know yet how much of what it holds was acknowledged. Its own appends need not commit first.
+    // A new leader may not know yet how much of what it holds was acknowledged.
     std::vector<BackupManifest::Log> ends = logs_to_copy(metadata_.catalog());
     std::erase_if(ends, [&skipped](const auto& log) { return skipped.contains(log.key.topic_id); });
     for (BackupManifest::Log& log : ends)
-        log.last = MORTAR_TRY(find_log(log.key))->inherited_end(options_.leader_epoch);
+        log.last = MORTAR_TRY(find_log(log.key))->end().last;
     const MonoTime deadline = deadline_after(env_.clock, QUORUM_TIMEOUT);
     for (const BackupManifest::Log& log : ends) {
         env_.scheduler.yield_if_due(fiber);
-        const Result<void> committed = wait_committed(fiber, log.key, log.last, deadline);
+        Result<void> committed = wait_committed(fiber, log.key, log.last, deadline);
+        // This leader's own appends may have stalled, as when the followers are full. Nobody was told of those.
+        if (const Result<Partition*> stalled = find_log(log.key);
+            committed.is(ErrorCode::QUORUM_LOST) && stalled.ok() &&
+            (*stalled)->commit_seq() >= (*stalled)->inherited_end(options_.leader_epoch))
+            committed = {};
         if (!committed.is(ErrorCode::UNKNOWN_TOPIC) && !committed.is(ErrorCode::OUT_OF_RANGE))
             MORTAR_TRY(committed);
     }

@@ -162,6 +162,8 @@ class ForcedElection(ClusterCase):
         for node in self.cluster.nodes:
             self.publish(f"before the snapshot of {node.number}")
             wait_until(lambda node=node: self.holds(node, self.values[-1]), "the message on that node")
+            # A copy without stamps begins a new series, which nobody can tell from the present.
+            wait_until(lambda node=node: stamp_of(node) > 0, "the first stamp")
             node.process.send_signal(signal.SIGSTOP)
             os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
             shutil.copytree(node.data, self.cluster.root / f"snapshot{node.number}")

@@ -3,7 +3,7 @@
 import time
 
 from publishing import failure
-from world import MIB, scenario
+from world import MIB, scenario, wait_until
 
 HEADERS = [["trace-id", b"4bf92f35".hex()], ["Größe 📦", "00ff0a80"], ["empty", ""], ["trace-id", b"second".hex()]]
 VALUE_BYTES_MAX = 16 * MIB - 1024
@@ -75,13 +75,17 @@ def a_compacted_topic_refuses_only_the_messages_without_a_key(world):
     client = world.client(proxy.address)
     client.publish("first", key="a")
     proxy.outage()
+    # Until the client has noticed the outage, it may write a message to the old connection, whose outcome is then unknown.
+    connections = proxy.accepted
+    client.call("publish", topic="t", values=["ahead"], key="a")
+    wait_until(lambda: proxy.accepted > connections, "the client reconnects")
     client.call("publish", topic="t", values=["keyless"])
     client.call("publish", topic="t", values=["behind"], key="b")
     proxy.heal()
-    client.results(3)
+    client.results(4)
     [event] = client.events("failed")
     assert event["error"]["name"] == "INVALID_HEADERS" and "needs a key" in event["error"]["message"], event
-    assert pick(client.read("earliest"), "value") == [("first",), ("behind",)]
+    assert pick(client.read("earliest"), "value") == [("first",), ("ahead",), ("behind",)]
 
 
 @scenario("full")

@@ -26,17 +26,20 @@ bool looks_like_mark(ByteSpan bytes) {
     return kind == MarkKind::BATCH || kind == MarkKind::INNER;
 }
 
-// Corruption of one byte leaves the rest of a mark as it was, while another log's has an unrelated checksum.
-bool is_foreign_twin(ByteSpan bytes, const Mark& own) {
-    constexpr std::size_t CHECKSUM_AT = 4;
-    constexpr std::size_t CHECKSUM_END = 8;
-    std::size_t different_count = 0;
-    for (std::size_t i = 0; i < own.size(); ++i) {
-        if (bytes[i] == own.at(i)) continue;
-        if (i < CHECKSUM_AT || i >= CHECKSUM_END) return false;
-        ++different_count;
+// It is of this kind, and no change of one byte makes it valid here.
+bool is_foreign_mark(const Layout& layout, MarkKind kind, std::uint64_t file_offset,
+                     ByteSpan bytes) {
+    if (static_cast<MarkKind>(ByteReader(bytes).u32()) != kind) return false;
+    Mark mark{};
+    std::copy_n(bytes.begin(), MARK_BYTES, mark.begin());
+    for (std::size_t i = sizeof kind; i < MARK_BYTES; ++i) {
+        for (unsigned value = 0; value <= UINT8_MAX; ++value) {
+            mark.at(i) = static_cast<std::byte>(value);
+            if (layout.read_mark(kind, file_offset, mark)) return false;
+        }
+        mark.at(i) = bytes[i];
     }
-    return different_count > 1;
+    return true;
 }
 
 // Whether a change of one byte would make the record's checksum match. The difference between the two checksums is the checksum
@@ -151,11 +154,13 @@ Result<bool> SurvivingSegment::is_continued_by_foreign_mark(Fiber& fiber, std::u
     const std::uint64_t at = layout_.batch_start_after(end_offset);
     const ByteVector bytes = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES + STATED_HEAD_BYTES));
     if (bytes.size() < MARK_BYTES) return false;
-    if (is_foreign_twin(bytes, layout_.mark(MarkKind::END, at, last.value))) return true;
+    if (load_be<std::uint64_t>(&bytes[MARK_BYTES - sizeof last.value]) == last.value &&
+        is_foreign_mark(layout_, MarkKind::END, at, bytes))
+        return true;
     const ByteSpan head = ByteSpan(bytes).subspan(MARK_BYTES);
     return head.size() == STATED_HEAD_BYTES && stated_head(head).sequence == last.next() &&
-           (is_foreign_twin(bytes, layout_.mark(MarkKind::BATCH, at)) ||
-            is_foreign_twin(bytes, layout_.mark(MarkKind::INNER, at)));
+           (is_foreign_mark(layout_, MarkKind::BATCH, at, bytes) ||
+            is_foreign_mark(layout_, MarkKind::INNER, at, bytes));
 }
 
 Result<bool> SurvivingSegment::has_own_mark(Fiber& fiber, std::uint64_t block_offset) {

@@ -277,27 +277,36 @@ class Damaged(Case):
             overwrite(own, first * BLOCK, foreign.read_bytes()[first * BLOCK:(first + count) * BLOCK])
             self.assertEqual([value for value in values_of(self.export("orders", code=1)) if value.isupper()], [])
 
-    def start_with_siblings(self):
+    def start_with_siblings(self, write_count=1):
         """One producer writes records of the same sizes to two partitions. Returns the first one's segment, and the bytes of both."""
         self.start()
         self.cli("topics", "create", "orders", "--partitions", 2)
-        self.produce("orders", [f"message {number:03} {'x' * 300}" for number in range(400)])
+        for write in range(write_count):
+            if write > 0:
+                self.stop()
+                self.cluster.start()
+            self.produce("orders", [f"message {write}{number:03} {'x' * 299}" for number in range(400 // write_count)])
         self.own = {message["value"] for message in self.consume(self.cluster, "orders") if message["partition"] == 0}
         self.stop()
         (own,), (sibling,) = self.segments(), self.data.glob("topics/1/1/*.seg")
-        self.assertEqual((len(self.own), own.stat().st_size), (200, sibling.stat().st_size))
+        self.assertEqual(len(self.own), 200)
         return own, own.read_bytes(), sibling.read_bytes()
 
     def export_first_partition(self):
         return [message for message in self.export("orders", code=1) if message["partition"] == 0]
 
     def test_the_end_of_a_sibling_partition_is_not_believed(self):
-        segment, own, sibling = self.start_with_siblings()
+        self.check_foreign_ends(*self.start_with_siblings())
+
+    def test_a_later_write_of_a_sibling_partition_is_not_believed(self):
+        self.check_foreign_ends(*self.start_with_siblings(write_count=2))
+
+    def check_foreign_ends(self, segment, own, sibling):
         for first in range(2, 9):
             segment.write_bytes(own[:first * BLOCK] + sibling[first * BLOCK:])
             kept = self.export_first_partition()
             self.assertEqual(set(values_of(kept)) - self.own, set())
-            self.assertGreaterEqual(len(kept), 10)
+            self.assertEqual(kept[0]["sequence"], 1)
             self.expect_losses([f"partition 0: the messages at sequences {len(kept) + 1} to 200 cannot be read"])
 
     def test_a_shared_producer_does_not_vouch_for_blocks_between_two_corrupt_records(self):

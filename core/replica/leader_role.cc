@@ -281,6 +281,7 @@ void LeaderRole::on_repair_failed(PartitionKey key) {
 // For a node that can follow only in a higher epoch, or that must not follow at all.
 void LeaderRole::force_election() {
     MORTAR_SOMETIMES(true, "node: an election for a node that cannot follow in this epoch");
+    request_ = Request::NEW_ELECTION;
     enter(Phase::DRAINING);
     heartbeats_->release(options_.self);
     step_down("a peer cannot follow in this epoch");
@@ -419,6 +420,8 @@ std::string LeaderRole::find_weak_node() const {
 
 LastTerm LeaderRole::last_term() const {
     LastTerm term{leader_epoch(), {}};
+    // The election may be meant to take a log offline that no follower can open. With these ends it would be called again and again.
+    if (request_ == Request::NEW_ELECTION && !has_lost_majority()) return term;
     for (const PartitionKey key : logs_.keys())
         term.ends.emplace_hint(term.ends.end(), key, replication_.appended_through(key));
     return term;

@@ -187,7 +187,8 @@ class Pages(BrowserCase):
         saved = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.page.call("Page.setDownloadBehavior", behavior="allow", downloadPath=str(saved))
         self.page.evaluate("document.querySelectorAll('.message .top > button')[3].click()")
-        wait_until((saved / "message-0-4.bin").exists, "the download")
+        # Chromium may reserve the name with an empty file first.
+        wait_until(lambda: any(path.stat().st_size > 0 for path in saved.glob("message-0-4.bin")), "the download")
         self.assertTrue((saved / "message-0-4.bin").read_bytes() == largest)
 
     def test_hostile_text_among_1000_topics(self):

@@ -12,6 +12,7 @@ import contextlib
 import os
 import pathlib
 import random
+import signal
 import subprocess
 import sys
 
@@ -72,6 +73,8 @@ def publish_until_cut(broker, partition_count, awaits_reuse, codec):
             kafka_producer.stdin.write("".join(f"kafka{each}{'x' * 100}\n" for each in lines).encode())
             line = lines.stop
         (broker.data.parent / "unsynced").write_text("unsynced")
+        # XFS lets a sync succeed that its shutdown has cut short. A machine without power could not acknowledge that either.
+        broker.process.send_signal(signal.SIGSTOP)
         cut_power(broker.data.parent)
         broker.stop()
     native = {(row[0], row[1]): value_of(int(row[2])) for row in rows_of(acks)}

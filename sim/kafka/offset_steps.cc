@@ -35,6 +35,9 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
     const ModernGroup* modern = trial.model.find_modern(asked.group);
     if (predicted.error == NO_ERROR && modern != nullptr)
         predicted.error = modern->fetch_error(asked);
+    // Older Java clients give up an OffsetFetch that gets the first of these.
+    if (predicted.error == COORDINATOR_NOT_AVAILABLE)
+        predicted.error = COORDINATOR_LOAD_IN_PROGRESS;
     if (predicted.error != NO_ERROR && route.version >= 2) return predicted;
     const ModelGroup* group = trial.model.find_group(asked.group);
     if (!asked.topics) {

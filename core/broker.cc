@@ -10,6 +10,7 @@
 #include "core/fiber/group.h"
 #include "core/kafka/group_provider.h"
 #include "core/kafka/server.h"
+#include "core/log/kept_space.h"
 #include "core/node/addresses.h"
 #include "core/node/bad_block_disk.h"
 #include "core/node/data_folder.h"

@@ -16,6 +16,9 @@ constexpr int WRITE_BACKS_PER_INTERVAL = 8;
 constexpr Duration CLEAN_RETRY = milliseconds(500);
 constexpr Duration WRITE_BACK_SAMPLE_AGE_MAX = milliseconds(50);
 constexpr DiskSpace UNKNOWN_SPACE{.free_bytes = UINT64_MAX};
+// The rest of the reserve file has room for the first. The second gives back more than the reserve was.
+constexpr std::uint64_t CARRIED_WITH_RESERVE_BYTES_MAX = 3u << 20;
+constexpr std::uint64_t FREED_WITH_RESERVE_BYTES_MIN = 8u << 20;
 // After a start, which should not compete with the write-back.
 constexpr Duration FIRST_CLEAN_AFTER = seconds(3);
 
@@ -126,6 +129,17 @@ Result<void> JournalCleaner::clean(Fiber& fiber) {
         if (carried.is(ErrorCode::NO_SPACE) && journal_.is_disk_full() && !pass_->has_saved)
             pass_->has_saved =
                 journal_.table_.save(fiber, journal_.first_file_, journal_.file_->number()).ok();
+        if (!carried.ok() && !carried.is(ErrorCode::CANCELLED) && journal_.is_disk_full()) {
+            std::uint64_t owed_bytes = 0;
+            for (const Target& target : pass_->targets) {
+                if (const JournalLink* link = owing(target)) owed_bytes += link->deferred_bytes();
+            }
+            // Otherwise a few records could keep the space of a deleted topic from ever being freed.
+            if (owed_bytes <= CARRIED_WITH_RESERVE_BYTES_MAX &&
+                pass_->freed_bytes >= owed_bytes + FREED_WITH_RESERVE_BYTES_MIN &&
+                env_.disk.remove(fiber, RESERVE_PATH).ok())
+                env_.log.warn("disk_reserve_released");
+        }
         MORTAR_TRY(carried);
     }
     env_.scheduler.yield_if_due(fiber);

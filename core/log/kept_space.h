@@ -9,6 +9,8 @@
 
 namespace mortar {
 
+inline constexpr const char* RESERVE_PATH = "journal/reserve";
+
 // The more a write helps to free the disk, the less it must leave.
 // With less, recovery verifies a log's last batch where it is. Many logs may be recovering at once.
 inline constexpr std::uint64_t KEPT_FROM_COPIES_BYTES = 64u << 20;

@@ -5,6 +5,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/log/layout.h"
+#include "core/log/kept_space.h"
 #include "core/log/whole_file.h"
 #include "core/produce/admission.h"
 #include "core/replica/disk_ranking.h"
@@ -21,7 +22,7 @@ constexpr Duration SLOW_PROBE = milliseconds(SLOW_SYNC_MS);
 constexpr Duration PROBE_HANGS_AFTER = milliseconds(1'500);
 // Any other operation gets longer, because it may have much more to write.
 constexpr Duration OPERATION_HANGS_AFTER = seconds(10);
-// This part of the reserve is released only by a start.
+// This part of the reserve is released only by a start, or to free a full journal.
 constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 
 void log_space(Log& log, const DiskSpace& space) {

@@ -15,7 +15,6 @@
 
 namespace mortar {
 
-inline constexpr const char* RESERVE_PATH = "journal/reserve";
 inline constexpr std::uint64_t RESERVE_BYTES_DEFAULT = 8u << 20;
 
 class DiskMonitor {

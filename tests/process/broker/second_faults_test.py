@@ -254,8 +254,9 @@ class FullJournal(SmallDiskTest):
         wait_until(lambda: self.free_bytes() > 24 * MIB, "the follower is freed")
         wait_until(lambda: is_level(self.cluster), "the follower has caught up")
 
-    def fill_before_the_write_back(self):
+    def fill_before_the_write_back(self, publish_more=lambda: None):
         self.publish(256, 32)
+        publish_more()
         wait_until(lambda: is_level(self.cluster), "the follower has all records")
         self.fill("other")
         wait_until(lambda: "journal_not_cleaned" in self.full.log(), "the write-back finds no room")
@@ -264,7 +265,6 @@ class FullJournal(SmallDiskTest):
         self.publish(64, 250)
         leader = wait_until(self.cluster.leader, "a node leads")
         self.cluster.kill(leader)
-        wait_until(lambda: self.free_bytes() < RESERVE_BYTES_MIN, "the follower uses its reserve")
         wait_until(self.cluster.leader, "the other node leads")
         wait_until(lambda: re.search("log_not_caught_up .*too full to fetch", self.full.log()), "it says why it does not catch up")
         # A clean shutdown writes the journal back.
@@ -281,8 +281,8 @@ class FullJournal(SmallDiskTest):
 
     def test_a_deletion_frees_it_after_acknowledgements_took_what_they_could(self):
         self.cluster.create_topic("small")
-        cli(self.cluster, "produce", "small", given=b"message\n" * 2000)
-        self.fill_before_the_write_back()
+        # Its messages stay in the journal too, so they must be carried before the deleted ones can go.
+        self.fill_before_the_write_back(lambda: cli(self.cluster, "produce", "small", given=b"message\n" * 2000))
         with self.cluster.client() as client, client.consume("small", group="g", prefetch=1) as consumer:
             for _ in range(2000):
                 consumer.ack(consumer.receive(timeout=PATIENCE_SECONDS))

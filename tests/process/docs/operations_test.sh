@@ -251,8 +251,8 @@ mq consume orders --group keys --timeout 2 --format "'%k:%v\n'" >"$work/got" 2>"
 diff <(seq -f 'ada:ada %.0f' 100) <(grep ^ada "$work/got") >"$work/output" || fail "keys or their order were lost"
 
 on old '(echo "naïve"; echo "hex:6869") | mortarmq produce orders' 2>"$work/output" || fail "a node alone takes nothing after its backup"
-# In the second record, with sound ones behind it: no crash does that.
-damage_metadata old $((2 * 4096 + 6))
+# In the third record, after the creation of the topic and with sound ones behind it: no crash does that.
+damage_metadata old $((3 * 4096 + 6))
 ! on old 'mortarmq topics create orders' >"$work/output" 2>&1 && grep -q METADATA_QUARANTINED "$work/output" || fail "no quarantine"
 follow runbook.md "On a single node"
 on old 'mortarmq consume orders --group check --count 300 --timeout 20' 2>"$work/output" | sort | diff - <(sort "$work/moved") >"$work/output" ||

@@ -146,7 +146,8 @@ class Gaps(KafkaCase):
         # KafkaJS and kafka-python have only gzip.
         layout = [part._replace(codec="gzip") if hasattr(part, "codec") else part for each in LAYOUTS.values() for part in each] + [Gap(2)]
         clients = ("java4", "java3", "franz_go", "sarama", "kafkajs", "kafka_python3")
-        restore_with_gaps(self.start(kafka_initial_rebalance_delay_ms=0), {client: [layout] for client in clients})
+        # Without the default delay of the first rebalance, kafka-python 3 can assign before it has the topic's metadata.
+        restore_with_gaps(self.start(), {client: [layout] for client in clients})
         for client in clients:
             with self.subTest(client):
                 self.check_client(client, layout)

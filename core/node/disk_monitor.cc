@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
-#include "core/log/layout.h"
 #include "core/log/kept_space.h"
+#include "core/log/layout.h"
 #include "core/log/whole_file.h"
 #include "core/produce/admission.h"
 #include "core/replica/disk_ranking.h"

@@ -12,6 +12,8 @@ const std::vector<RareEvent>& rare_events() {
         // These show that a frozen seed still reaches its bug.
         {NONE, "checker: the leader is the last broker to stop",
          "the Kafka batches that it gives up may still commit"},
+        {NONE, "kafka model: an OffsetFetch depends on an unidentified member",
+         "its client is asked to retry"},
         {NONE, "log: the segment of a truncation is gone",
          "the removed records are still in the segment before it"},
         {NONE, "log: its truncation points are lost", "the replica becomes uncertain"},

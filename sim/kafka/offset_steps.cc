@@ -35,6 +35,8 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
     const ModernGroup* modern = trial.model.find_modern(asked.group);
     if (predicted.error == NO_ERROR && modern != nullptr)
         predicted.error = modern->fetch_error(asked);
+    MORTAR_SOMETIMES(predicted.error == COORDINATOR_NOT_AVAILABLE,
+                     "kafka model: an OffsetFetch depends on an unidentified member");
     // Older Java clients give up an OffsetFetch that gets the first of these.
     if (predicted.error == COORDINATOR_NOT_AVAILABLE)
         predicted.error = COORDINATOR_LOAD_IN_PROGRESS;

@@ -16,7 +16,7 @@ constexpr int WRITE_BACKS_PER_INTERVAL = 8;
 constexpr Duration CLEAN_RETRY = milliseconds(500);
 constexpr Duration WRITE_BACK_SAMPLE_AGE_MAX = milliseconds(50);
 constexpr DiskSpace UNKNOWN_SPACE{.free_bytes = UINT64_MAX};
-// The rest of the reserve file has room for the first. The second gives back more than the reserve was.
+// The reserve file is removed only if the carried records fit into its space, and the pass then frees more than the whole reserve.
 constexpr std::uint64_t CARRIED_WITH_RESERVE_BYTES_MAX = 3u << 20;
 constexpr std::uint64_t FREED_WITH_RESERVE_BYTES_MIN = 8u << 20;
 // After a start, which should not compete with the write-back.

@@ -3,6 +3,7 @@
 // While files fill up before their interval ends, it keeps the latest for reuse. A pass that comes on time or on request frees that space.
 // The records of a log that is closed or corrupt are written to the new file again, so that one such log does not keep all files.
 // So are those for whose segments the disk has no room. If they do not fit there either, the pass waits for space.
+// If they are few and the pass would free much more, it removes the reserve file to make that space.
 // Errors: those of Disk, CANCELLED. run retries.
 #pragma once
 

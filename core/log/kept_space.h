@@ -11,9 +11,10 @@ namespace mortar {
 
 inline constexpr const char* RESERVE_PATH = "journal/reserve";
 
-// The more a write helps to free the disk, the less it must leave.
-// With less, recovery verifies a log's last batch where it is. Many logs may be recovering at once.
+// If a copy of a log's last batch would leave less, recovery verifies the batch where it is. Many logs may be recovering at once.
 inline constexpr std::uint64_t KEPT_FROM_COPIES_BYTES = 64u << 20;
+
+// The more a write helps to free the disk, the less it must leave.
 inline constexpr std::uint64_t KEPT_FROM_MESSAGES_BYTES = 3u << 20;
 // Recovery may need a new segment before a log can be trimmed, and a full node's rounds hold acknowledgements or carried records.
 inline constexpr std::uint64_t KEPT_FROM_UPKEEP_BYTES = 2u << 20;

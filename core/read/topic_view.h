@@ -42,7 +42,8 @@ class TopicView {
     // the call.
     Result<void> wait_for_ends(Fiber& fiber, TopicId topic_id,
                                std::span<const PartitionIndex> partitions) const;
-    // For readers. Where appends have stalled, as with full followers, the ranges include only every acknowledged message.
+    // For readers. It does not wait for this leader's own appends once they have stalled, as when the followers are full. The
+    // ranges still include every message that was acknowledged before the call.
     Result<void> wait_for_readable_ends(Fiber& fiber, TopicId topic_id,
                                         std::span<const PartitionIndex> partitions) const;
     // The same, except that it skips unavailable partitions and returns why, by partition. One that comes back meanwhile stays
@@ -50,7 +51,7 @@ class TopicView {
     using Skipped = std::map<PartitionIndex, Error>;
     Result<Skipped> wait_for_available_ends(Fiber& fiber, TopicId topic_id,
                                             std::span<const PartitionIndex> partitions) const;
-    // Its two steps. A request for many topics notes all their ends first, so that it waits only once.
+    // The two steps of these waits. A request for many topics notes all their ends first, so that it waits only once.
     enum class StalledAppends : std::uint8_t { AWAITED, IGNORED };
     struct NotedEnds {
         TopicId topic_id;

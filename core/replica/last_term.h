@@ -12,7 +12,8 @@ namespace mortar {
 
 struct LastTerm {
     LeaderEpoch leader_epoch;
-    // The last record that this node had of each log in that epoch, synced or not.
+    // The last record that this node had of each log in that epoch, synced or not. It is empty, so that the rule does not apply,
+    // if the leader ended its term in order to call an election.
     std::map<PartitionKey, Sequence> ends;
 };
 

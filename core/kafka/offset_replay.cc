@@ -5,7 +5,7 @@
 namespace mortar::kafka {
 namespace {
 
-std::optional<GroupRecordHead> head_of(ByteSpan record) {
+std::optional<GroupRecordHead> group_record_head_of(ByteSpan record) {
     ByteReader reader(record);
     return read_group_record_head(reader);
 }
@@ -42,7 +42,7 @@ void note_positions(KafkaEvidence& evidence, const Offsets& offsets, const Catal
 }  // namespace
 
 bool apply_offsets_record(ByteSpan record, GroupTable& groups, TransactionTable& transactions) {
-    const std::optional<GroupRecordHead> head = head_of(record);
+    const std::optional<GroupRecordHead> head = group_record_head_of(record);
     const bool is_valid = head && (head->is_of_transaction() ? transactions.apply(record, groups)
                                                              : groups.apply(record));
     if (!is_valid || is_placeholder(*head)) transactions.doubt_all();
@@ -51,7 +51,7 @@ bool apply_offsets_record(ByteSpan record, GroupTable& groups, TransactionTable&
 
 bool OffsetReplay::apply(const Record& record) {
     const bool is_valid = apply_offsets_record(record.value, groups, transactions);
-    const std::optional<GroupRecordHead> head = head_of(record.value);
+    const std::optional<GroupRecordHead> head = group_record_head_of(record.value);
     if (!is_valid || !head || is_placeholder(*head)) {
         evidence.on_lost_record();
     } else if (head->type == GroupRecord::TRANSACTION ||

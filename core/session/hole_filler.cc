@@ -78,8 +78,8 @@ Result<std::optional<FillPlan>> HoleFiller::plan(Fiber& fiber, PartitionKey key,
         if (!made.ok()) return made.error();
         latest_ = Planned{key, log, claims, *made};
     }
-    const bool prefers_trimming = latest_->plan && trimming.node_id == keeper->node_id &&
-                                  is_no_better(*latest_->plan, trimming, trimmed);
+    // The choice must not depend on which node leads, or an election would void the operator's confirmation.
+    const bool prefers_trimming = latest_->plan && is_no_better(*latest_->plan, trimming, trimmed);
     return prefers_trimming ? none : latest_->plan;
 }
 

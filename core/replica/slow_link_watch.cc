@@ -11,17 +11,24 @@ constexpr Duration REQUEST_SPACING_MIN = seconds(1);
 constexpr Duration REQUEST_SPACING_MAX = seconds(60);
 constexpr Duration CALM_TIME = seconds(10);
 constexpr Duration PROOF_LIFETIME = seconds(1);
+// A probe waits for the fiber that writes it, and its reply for the fiber that reads it, each after what they were doing.
+constexpr int TURNS_PER_PROBE = 4;
 
 }  // namespace
 
 SlowLinkWatch::SlowLinkWatch(peer::PeerRoster* peers, std::uint32_t probe_bytes_min, MonoTime now)
     : peers_(peers), probe_bytes_min_(probe_bytes_min), started_at_(now) {}
 
-void SlowLinkWatch::on_tick(const std::vector<FollowerStatus>& followers, MonoTime now) {
-    bool is_congested = !followers.empty();
-    for (const FollowerStatus& follower : followers)
-        is_congested = probe(follower, now) >= CONGESTED_DELAY && is_congested;
-    if (!is_congested) return sample_.reset();
+void SlowLinkWatch::on_tick(const std::vector<FollowerStatus>& followers, MonoTime now,
+                            Duration own_delay) {
+    std::optional<Duration> shortest;
+    for (const FollowerStatus& follower : followers) {
+        const Duration delay = probe(follower, now);
+        shortest = std::min(shortest.value_or(delay), delay);
+    }
+    const Duration delay = shortest.value_or(Duration{});
+    are_probes_late_ = delay >= CONGESTED_DELAY;
+    if (delay < CONGESTED_DELAY + own_delay * TURNS_PER_PROBE) return sample_.reset();
     if (now >= congested_at_ + CALM_TIME) {
         request_spacing_ = {};
         may_request_at_ = now;

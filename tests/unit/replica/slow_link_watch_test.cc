@@ -24,7 +24,7 @@ class Links final : public peer::PeerRoster, private peer::PeerChannel {
                 watch.on_report(node, {.received_bytes = received_}, now);
                 followers.push_back({.node_id = node, .is_installed = true, .lag_records = 1});
             }
-            watch.on_tick(followers, now);
+            watch.on_tick(followers, now, own_delay);
             for (const NodeId node : answering)
                 watch.on_reply(node, {now}, now);
             if (const std::uint32_t bytes = watch.take_probe_request(); bytes > 0) return bytes;
@@ -38,6 +38,7 @@ class Links final : public peer::PeerRoster, private peer::PeerChannel {
     MonoTime now = MonoTime{} + seconds(100);
     SlowLinkWatch watch{this, PROBE_BYTES_MIN, MonoTime{}};
     std::vector<NodeId> answering;
+    Duration own_delay{};
 
   private:
     PeerChannel* channel(NodeId, peer::Lane) const override { return channel_; }
@@ -63,6 +64,14 @@ TEST(SlowLinkWatch, asks_for_nothing_while_one_link_is_free) {
     Links links;
     links.answering = {SECOND};
     EXPECT_EQ(links.run_until_request(seconds(30)), 0u);
+}
+
+TEST(SlowLinkWatch, does_not_blame_the_links_for_the_leaders_own_delay) {
+    Links links;
+    links.own_delay = seconds(1);
+    EXPECT_EQ(links.run_until_request(seconds(4)), 0u);
+    EXPECT_TRUE(links.watch.are_probes_late());
+    EXPECT_GT(links.run_until_request(seconds(2)), 0u);
 }
 
 TEST(SlowLinkWatch, accepts_only_a_follower_that_is_four_times_as_fast) {

@@ -489,6 +489,8 @@ void fields(V& v, Of<V, EpochEndReply>& m) {
     v.one_of("outcome", m.outcome, FetchOutcome::FAILED);
     part(v, "end", m.end);
     v.tail(m.commit_seq, [&v](Of<V, Sequence>& commit) { v.value("commit_seq", commit); });
+    if (!m.commit_seq) return;
+    v.tail(m.given_through, [&v](Of<V, Sequence>& given) { v.value("given_through", given); });
 }
 template <class V>
 void fields(V& v, Of<V, Snapshot>& m) {

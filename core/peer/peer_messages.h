@@ -55,6 +55,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_OFFLINE_LOGS = 6;
 inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_4 = 6;
 // From this version on, heartbeats carry a LeaderReport and a FollowerReport, INSTALL carries message sizes, and PROBE is sent.
 inline constexpr std::uint16_t PEER_VERSION_OF_PROBES = 7;
+// From this version on, EPOCH_END_REPLY can carry given_through.
+inline constexpr std::uint16_t PEER_VERSION_OF_GIVEN_THROUGH = 7;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {
@@ -371,6 +373,8 @@ struct EpochEndReply {
     FetchOutcome outcome = FetchOutcome::OK;
     LogEnd end;
     std::optional<Sequence> commit_seq = {};  // v5
+    // v7, from a leader: the last record that the asking follower can have confirmed in this epoch.
+    std::optional<Sequence> given_through = {};
 };
 // The newest metadata snapshot, in pieces.
 struct Snapshot {

@@ -147,12 +147,12 @@ void Leader::on_installed(NodeId node, const peer::Installed& installed) {
         set_paused(*follower, progress,
                    position != positions.end() && !may_count(node, key, position->second));
         if (progress.takes_nothing) {
-            progress.sent = base;
+            progress.continue_after(base);
             progress.flushed = Sequence(0);
             follower->lag_records += sequence_distance(progress.flushed, confirmed);
             continue;
         }
-        progress.sent = position == positions.end() ? base : position->second.last;
+        progress.continue_after(position == positions.end() ? base : position->second.last);
         if (progress.sent < base) {
             // It said that it had synced all of the base, and now has less: it must find that out before it counts again.
             env_.log.error("follower_lost_records",
@@ -256,7 +256,7 @@ void Leader::on_log_gap(NodeId node, const peer::LogGap& gap) {
     }
     progress.told_commit = Sequence(0);  // lost with the records that did not fit
     owe_commit(index, gap.log, progress);
-    progress.sent = std::min(gap.end.last, found->second.counted_end);
+    progress.continue_after(std::min(gap.end.last, found->second.counted_end));
     enqueue(index, gap.log, progress);
     follower->work.notify_all();  // there is room in flight again
 }
@@ -680,6 +680,14 @@ bool Leader::is_awaited(PartitionKey key, Sequence sequence) const {
 Sequence Leader::appended_through(PartitionKey key) const {
     const auto found = states_.find(key);
     return found == states_.end() ? base_of(key).last : found->second.counted_end;
+}
+
+Sequence Leader::given_through(NodeId node, PartitionKey key) const {
+    const auto found = states_.find(key);
+    const std::size_t index = index_of(node);
+    if (found == states_.end() || index == followers_.size()) return appended_through(key);
+    const Progress& progress = found->second.progress[index];
+    return std::max({base_of(key).last, progress.given_before, progress.sent});
 }
 
 std::size_t Leader::index_of(NodeId node) const {

@@ -11,12 +11,14 @@
 // Source:   design 4 (normal case), contract 8 (levels, soft gap).
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "core/env/env.h"
@@ -99,6 +101,8 @@ class Leader {
     bool is_awaited(PartitionKey key, Sequence sequence) const;
     // The last record that this leader has had of the log.
     Sequence appended_through(PartitionKey key) const;
+    // The last record that this follower has been sent or has reported in this term, and at least the base.
+    Sequence given_through(NodeId node, PartitionKey key) const;
 
   private:
     static constexpr Duration READ_RETRY = seconds(1);
@@ -110,6 +114,7 @@ class Leader {
     struct Progress {
         Sequence sent;
         Sequence flushed;
+        Sequence given_before;  // the highest `sent` before it was set back
         Sequence told_commit;
         std::uint64_t sequence_bytes = 0;  // on average, in what was sent last
         bool takes_nothing = false;        // damaged there: it neither gets nor counts for anything
@@ -117,6 +122,10 @@ class Leader {
         bool owes_commit = false;
         // Not a deque, which allocates even when it is empty: there is one for each log.
         std::vector<InFlight> unconfirmed;
+
+        void continue_after(Sequence last) {
+            given_before = std::max(given_before, std::exchange(sent, last));
+        }
     };
     struct LogState {
         Sequence counted_end;            // what the followers' lag already counts

@@ -25,6 +25,7 @@
 #include "core/replica/leadership.h"
 #include "core/replica/link_watch.h"
 #include "core/replica/node_signal.h"
+#include "core/replica/scheduling_delay.h"
 #include "core/replica/slow_link_watch.h"
 #include "core/replica/stall_detector.h"
 #include "core/replica/succession.h"
@@ -61,6 +62,9 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     bool is_serving() const override { return phase_ == Phase::SERVING; }
     bool is_closed() const { return phase_ == Phase::CLOSED; }
     bool holds_lease() const override;
+    std::optional<Sequence> given_through(NodeId follower, PartitionKey key) const override {
+        return replication_.given_through(follower, key);
+    }
     void step_down(std::string reason) override;
     void request_election();
     // It happens as soon as that follower is in sync.
@@ -158,6 +162,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     DiskRanking disks_;
     LinkWatch links_;
     SlowLinkWatch slow_link_;
+    SchedulingDelay own_delay_{env_};
     Succession succession_;
     std::map<NodeId, MonoTime> answered_at_;  // when each follower last responded to a heartbeat
     int lapsed_count_ = 0;

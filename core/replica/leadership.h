@@ -3,6 +3,7 @@
 // Suspends: Office::take_office, Office::close_office.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "core/base/ids.h"
@@ -38,6 +39,8 @@ class Leadership {
     // A majority has promised this node not to vote, and it has not stepped down. A candidate holds
     // the lease too, while it fetches the chosen replicas.
     virtual bool holds_lease() const = 0;
+    // The last record of the log that this follower can have confirmed in this term. Nothing unless the node is leading.
+    virtual std::optional<Sequence> given_through(NodeId follower, PartitionKey key) const = 0;
     // Does nothing unless the node is leading.
     virtual void step_down(std::string reason) = 0;
 };

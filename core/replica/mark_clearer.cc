@@ -84,7 +84,7 @@ std::vector<PartitionKey> MarkClearer::uncertain_logs() const {
     return keys;
 }
 
-// Until these logs hold what the leader's hold now. Ordinary APPENDs and repairs bring the records.
+// Until these logs hold all that the leader has given them by now. Ordinary APPENDs and repairs bring the records.
 Result<void> MarkClearer::catch_up(Fiber& fiber, LeaderEpoch leader_epoch,
                                    const std::vector<PartitionKey>& keys) {
     std::vector<Target> targets;
@@ -93,7 +93,7 @@ Result<void> MarkClearer::catch_up(Fiber& fiber, LeaderEpoch leader_epoch,
         // Its own mark keeps the doubt.
         if (const ReplicatedLog* log = logs_.find(keys[i]); log != nullptr && log->is_offline())
             return {};
-        const Result<Sequence> end = hooks_.leader_end(own, leader_epoch, keys[i]);
+        const Result<Sequence> end = hooks_.given_through(own, leader_epoch, keys[i]);
         // It is deleted, or the leader has yet to open it and has sent nothing of it.
         if (end.is(ErrorCode::NOT_FOUND)) return {};
         if (!end.ok()) return end.error();

@@ -1,7 +1,7 @@
 // MarkClearer removes a node's marks for lost log ends once it holds those records again, without waiting for an election.
 // A marked node cannot form a majority with one other, so until then the cluster would not survive the loss of its leader.
-// Shape:     Whatever this node has confirmed in the epoch in which it is installed, that epoch's leader has. So it asks where
-//            the leader's logs end, waits until its own are synced that far, and makes that durable. The Caretaker removes the
+// Shape:     Whatever this node has confirmed in the epoch in which it is installed, that epoch's leader has given it. So it asks
+//            how far that reaches, waits until its own logs are synced that far, and makes that durable. The Caretaker removes the
 //            marks for corruption; this class only drops those of logs that no longer exist.
 // Owns:      one fiber, which close ends.
 // Suspends:  close.
@@ -25,8 +25,8 @@ class MarkClearer {
     struct Hooks {
         // The epoch in which this node serves as leader, or follows one.
         std::function<std::optional<LeaderEpoch>()> current_epoch;
-        // The last record that its leader has of a log. NOT_FOUND: it has no such log.
-        std::function<Result<Sequence>(Fiber&, LeaderEpoch, PartitionKey)> leader_end;
+        // The last record of a log that its leader has ever given it. NOT_FOUND: the leader has no such log.
+        std::function<Result<Sequence>(Fiber&, LeaderEpoch, PartitionKey)> given_through;
         // A log has a mark, but no longer exists.
         std::function<void(PartitionKey)> on_deleted;
     };

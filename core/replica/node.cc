@@ -398,12 +398,10 @@ MarkClearer::Hooks ReplicaNode::mark_hooks() {
         if (!is_serving() && !follower_.follows(store_.promised_epoch())) return std::nullopt;
         return store_.promised_epoch();
     };
-    hooks.leader_end = [this](Fiber& fiber, LeaderEpoch leader_epoch,
-                              PartitionKey key) -> Result<Sequence> {
+    hooks.given_through = [this](Fiber& fiber, LeaderEpoch leader_epoch,
+                                 PartitionKey key) -> Result<Sequence> {
         if (is_serving()) return leader()->appended_through(key);
-        return MORTAR_TRY(requests_->epoch_end(fiber, store_.promised_to(), leader_epoch, key,
-                                               leader_epoch))
-            .last;
+        return requests_->given_through(fiber, store_.promised_to(), leader_epoch, key);
     };
     hooks.on_deleted = [this](PartitionKey key) {
         caretaker_.on_retired(key);

@@ -175,6 +175,9 @@ class ReplicaNode final : public peer::PeerHandler,
     bool is_leading() const override;
     bool is_serving() const override;
     bool holds_lease() const override;
+    std::optional<Sequence> given_through(NodeId follower, PartitionKey key) const override {
+        return is_leading() ? leader()->given_through(follower, key) : std::nullopt;
+    }
     void step_down(std::string reason) override;
 
     std::string client_address_of(NodeId node) const;

@@ -73,6 +73,13 @@ Result<LogEnd> PeerRequests::epoch_end(Fiber& fiber, NodeId node, LeaderEpoch le
     return MORTAR_TRY(ask_epoch_end(fiber, node, leader_epoch, log, at_most)).end;
 }
 
+Result<Sequence> PeerRequests::given_through(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
+                                             PartitionKey log) {
+    const peer::EpochEndReply reply =
+        MORTAR_TRY(ask_epoch_end(fiber, leader, leader_epoch, log, leader_epoch));
+    return reply.given_through.value_or(reply.end.last);
+}
+
 Result<Sequence> PeerRequests::commit_seq(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                           PartitionKey log) {
     const peer::EpochEndReply reply =

@@ -47,6 +47,9 @@ class PeerRequests {
 
     Result<LogEnd> epoch_end(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch, PartitionKey log,
                              LeaderEpoch at_most);
+    // The last record that this node can have confirmed to its leader. A leader of an older protocol names the end of its log.
+    Result<Sequence> given_through(Fiber& fiber, NodeId leader, LeaderEpoch leader_epoch,
+                                   PartitionKey log);
     // What the peer knows to be committed; 0 from one of an older protocol.
     Result<Sequence> commit_seq(Fiber& fiber, NodeId node, LeaderEpoch leader_epoch,
                                 PartitionKey log);

@@ -143,6 +143,8 @@ Result<void> ReadServer::on_epoch_end(Fiber& fiber, peer::PeerChannel& channel,
         log = logs_.find(request.log);
         if (log != nullptr && channel.version() >= peer::PEER_VERSION_OF_REPAIR_STATE)
             reply.commit_seq = log->commit_seq();
+        if (log != nullptr && channel.version() >= peer::PEER_VERSION_OF_GIVEN_THROUGH)
+            reply.given_through = leadership_.given_through(channel.peer(), request.log);
         if (!found.ok()) {
             const bool is_gone = logs_.find(request.log) == nullptr;
             reply.outcome = is_gone ? peer::FetchOutcome::NO_SUCH_LOG : peer::FetchOutcome::FAILED;

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "sim/image/replica_marks.h"
+
 namespace mortar::sim {
 
 Result<void> AvailabilityChecker::look() {
@@ -47,6 +49,18 @@ bool AvailabilityChecker::works(Majority majority) const {
            link_bytes_per_second(majority) > 2 * offered_bytes_per_second;
 }
 
+// A torn tail that is not provably unfinished may have held records that only the third broker has now.
+bool AvailabilityChecker::needs_third_vote(Majority majority) const {
+    if (std::ranges::any_of(MAJORITIES,
+                            [&](Majority each) { return each != majority && works(each); }))
+        return false;
+    BrokerNode& one = *brokers_[majority.one];
+    BrokerNode& other = *brokers_[majority.other];
+    if (one.replica_view().is_leader || other.replica_view().is_leader) return false;
+    return read_marks(one.durable_image()).has_lost_end ||
+           read_marks(other.durable_image()).has_lost_end;
+}
+
 bool AvailabilityChecker::holds(std::size_t broker, const Traffic& traffic,
                                 std::int64_t slack_bytes) {
     const auto may_lack_from = [&](std::size_t number) {
@@ -68,7 +82,8 @@ AvailabilityChecker::oldest_majority(const Traffic& traffic) {
     std::optional<std::pair<MonoTime, Majority>> oldest;
     for (const Majority majority : MAJORITIES) {
         const std::int64_t slack_bytes = link_bytes_per_second(majority);
-        if (!works(majority) || !holds(majority.one, traffic, slack_bytes) ||
+        if (!works(majority) || needs_third_vote(majority) ||
+            !holds(majority.one, traffic, slack_bytes) ||
             !holds(majority.other, traffic, slack_bytes)) {
             able_since_.erase({traffic.log(), majority});
             continue;

@@ -1,8 +1,9 @@
 // AvailabilityChecker: while a majority of the brokers works and holds a partition, no client of that partition waits for long.
-// It asks the simulated machines, disks and links, and never a broker, which majorities there are:
+// It asks the simulated machines, disks and links which majorities there are:
 //   - A broker works if its process runs and its disk neither hangs nor is slowed down.
 //   - A link works if it is not cut and carries twice what the clients offer.
 //   - A broker holds a partition if its disk lacks no more of the acknowledged messages than the link carries in a second.
+//   - Two brokers cannot elect a leader without the third while one of them cannot prove that it has lost nothing.
 // A producer's wait for a message ends with its acknowledgement, and a consumer's with the confirmation of its ACK or commit. Only
 // the time for which one majority has lasted counts.
 // Errors: TIMED_OUT, whose detail names the client and the majority.
@@ -48,6 +49,7 @@ class AvailabilityChecker {
     // In the slower direction; 0 if either is cut.
     std::int64_t link_bytes_per_second(Majority majority) const;
     bool works(Majority majority) const;
+    bool needs_third_vote(Majority majority) const;
     bool holds(std::size_t broker, const Traffic& traffic, std::int64_t slack_bytes);
     // The majority that has worked and held the partition for the longest time, and since when.
     std::optional<std::pair<MonoTime, Majority>> oldest_majority(const Traffic& traffic);

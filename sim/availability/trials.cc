@@ -9,6 +9,7 @@
 #include "sim/base/format_plan.h"
 #include "sim/base/script_names.h"
 #include "sim/drill/site.h"
+#include "sim/image/replica_marks.h"
 
 namespace mortar::sim {
 namespace {
@@ -183,7 +184,20 @@ class AvailabilityTrial {
         watched_.break_peer_links(behind, Direction::BOTH, slow);
         cluster_.start(behind);
         MORTAR_TRY(watch_between(0, 3'000));
+        MORTAR_TRY(expect_trusted_soon(behind));
         return &behind;
+    }
+
+    // A follower whose last write was torn must not wait for its whole backlog before it can vote again.
+    Result<void> expect_trusted_soon(BrokerNode& follower) {
+        const MonoTime deadline = cluster_.world().now() + PAUSE_MAX;
+        while (read_marks(follower.durable_image()).has_lost_end) {
+            MORTAR_SOMETIMES(true, "trial: a follower with a torn tail has a backlog");
+            MORTAR_TRY(cluster_.expect(cluster_.world().now() < deadline,
+                                       "a torn tail is replaced before the backlog has arrived"));
+            MORTAR_TRY(watched_.watch(milliseconds(50)));
+        }
+        return {};
     }
 
     Result<void> restart(BrokerNode& broker) {

@@ -379,6 +379,9 @@ TEST(PeerCodec, the_fields_of_version_5_follow_the_bytes_of_version_4) {
     ByteVector seven(8);
     seven.back() = std::byte{7};
     expect_tail(EpochEndReply{}, reply, seven);
+    EpochEndReply of_leader = reply;
+    of_leader.given_through = Sequence(7);
+    expect_tail(reply, of_leader, seven);
 }
 
 TEST(PeerCodec, random_payloads_decode_to_what_encodes_to_them_or_not_at_all) {

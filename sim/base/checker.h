@@ -33,6 +33,7 @@
 #include "sim/image/durable_logs.h"
 #include "sim/image/image_reader.h"
 #include "sim/image/replaced_disk.h"
+#include "sim/image/replica_marks.h"
 
 namespace mortar::sim {
 
@@ -399,10 +400,11 @@ struct WorldView {
             .value;
     }
 
-    // The disk that a broker had before it became blank; null unless it still is.
-    const ReplacedDisk* disk_before_blank(std::size_t broker) const {
+    // The disk that a broker had before it became blank; null once it has fetched this log again.
+    const ReplacedDisk* disk_before_blank(std::size_t broker, PartitionKey log) const {
         const auto found = replaced.find(broker);
-        return found == replaced.end() || read_state(durable[broker]) ? nullptr : &found->second;
+        return found != replaced.end() && is_being_rebuilt(durable[broker], log) ? &found->second
+                                                                                 : nullptr;
     }
 };
 

@@ -22,7 +22,7 @@ bool SyncedCopies::is_on_disk(std::size_t broker, PartitionKey log, Sequence seq
 
 bool SyncedCopies::was_on_replaced_disk(std::size_t broker, PartitionKey log, Sequence sequence,
                                         const Accept& accept) const {
-    const ReplacedDisk* disk = world_.disk_before_blank(broker);
+    const ReplacedDisk* disk = world_.disk_before_blank(broker, log);
     if (disk == nullptr) return false;
     if (disk->salvaged != nullptr &&
         (disk->salvaged->contains(log, sequence, accept) || sequence <= world_.freed_through(log)))
@@ -60,7 +60,7 @@ bool is_mutation_on_disk(const WorldView& world, std::size_t broker, MutationId 
 
 bool has_synced_mutation(const WorldView& world, std::size_t broker, MutationId mutation) {
     if (is_mutation_on_disk(world, broker, mutation)) return true;
-    const ReplacedDisk* disk = world.disk_before_blank(broker);
+    const ReplacedDisk* disk = world.disk_before_blank(broker, METADATA_LOG);
     if (disk == nullptr) return false;
     return read_created_logs(disk->logs).last_mutation >= mutation ||
            (disk->salvaged != nullptr && disk->salvaged->last_mutation() >= mutation);

@@ -105,7 +105,7 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
     disk.read_on(world_.durable[broker]);
     if (disk.entries.contains(key)) return true;
     const ReplacedDisk* replaced =
-        read == Read::FROM_START ? world_.disk_before_blank(broker) : nullptr;
+        read == Read::FROM_START ? world_.disk_before_blank(broker, ledger_log(1)) : nullptr;
     if (replaced == nullptr) return false;
     Disk earlier;
     earlier.read_on(replaced->logs);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "sim/image/replica_marks.h"
 
 namespace mortar::sim {
 namespace {
@@ -78,6 +79,9 @@ Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
 
 void LogViews::show(const BrokerNode& broker, const Image& image) {
     last_sequences_.clear();
+    // A leader neither serves these nor claims to have them. Each is shown again by the leader that brings it back.
+    const std::set<PartitionKey> offline =
+        broker.replica_view().is_leader ? read_marks(image).left_out : std::set<PartitionKey>();
     for (const PartitionKey key : keys_) {
         const Copy& copy = copy_in(image, broker.index(), Reader::SHOWN, key);
         const Records* records = &copy.log.records();
@@ -99,7 +103,8 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
             found = &found_with_more;
         }
         last_sequences_[key] = Sequence(records->empty() ? 0 : records->rbegin()->first);
-        if (is_rotten(broker, key)) continue;
+        MORTAR_SOMETIMES(offline.contains(key), "observer: the leader has a log offline");
+        if (is_rotten(broker, key) || offline.contains(key)) continue;
         for (auto& checker : checkers_)
             checker->on_log_view(key, *records, *found);
     }

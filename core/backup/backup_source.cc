@@ -191,7 +191,7 @@ Result<Partition*> BackupSource::find_log(PartitionKey key) const {
             return make_error(ErrorCode::UNKNOWN_PARTITION);
     }
     Partition* log = partitions_.find(key);
-    if (log != nullptr && log->is_offline()) return offline_error(log->key());
+    if (log != nullptr && log->is_offline()) return offline_error(log->key(), *log);
     if (log != nullptr && log->is_quarantined() && !options_.has_peers) {
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           "log " + log_name(key) + " is corrupt, so a backup would be incomplete");

@@ -17,6 +17,9 @@ namespace mortar::client {
 namespace {
 
 constexpr Duration OFFLINE_AVOIDED_FOR = seconds(60);
+// A partition without a majority is avoided after this many retries. Each further one renews that.
+constexpr int RETRIES_BEFORE_AVOIDING = 5;
+constexpr Duration WAITING_AVOIDED_FOR = seconds(5);
 // Copying such a value into its frame costs less than another part in a gather write.
 constexpr std::size_t COPIED_VALUE_BYTES_MAX = 512;
 
@@ -399,6 +402,8 @@ void Producer::on_failure(Partition& partition, Entry& entry, Error error) {
     if (error.code == ErrorCode::CONNECTION_CLOSED) partition.loss = error.detail;
     if (error.code == ErrorCode::DIVERGENT_COMMITTED)
         partition.avoided_until = deadline_after(env_.clock, OFFLINE_AVOIDED_FOR);
+    if (error.code == ErrorCode::QUORUM_LOST && partition.failure_count >= RETRIES_BEFORE_AVOIDING)
+        partition.avoided_until = deadline_after(env_.clock, WAITING_AVOIDED_FOR);
     if (should_retry(partition, entry, error)) {
         if (session_goes_on && is_first_unsettled(partition, entry)) partition.refusal = error;
         if (error_info(error.code).outcome == ErrorOutcome::UNKNOWN) entry.maybe_stored = true;

@@ -100,11 +100,11 @@ Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
         const PartitionKey key{consumer.group->topic_id(), index};
         const Sequence unsettled =
             consumer.group->partition(index).book().settled().ack_floor().next();
-        if (!is_lost(partitions_.find(key)) &&
-            !is_lost(messages_.stored().companion_at(key, unsettled)))
-            continue;
+        const Partition* log = partitions_.find(key);
+        if (!is_lost(log)) log = messages_.stored().companion_at(key, unsettled);
+        if (!is_lost(log)) continue;
         consumer.may_report_loss_at = deadline_after(env_.clock, LOSS_REPORT_INTERVAL);
-        return make_error(ErrorCode::QUORUM_LOST, offline_error(key).detail);
+        return make_error(ErrorCode::QUORUM_LOST, offline_error(key, *log).detail);
     }
     return {};
 }

@@ -195,7 +195,7 @@ Result<MutationBody> GroupCoordinator::make_group(const Catalog& catalog,
             if (source == nullptr || !source->is_end_known())
                 return make_error(ErrorCode::QUORUM_LOST,
                                   "a partition's log is not open at present: retry");
-            if (source->is_offline()) return offline_error(source->key());
+            if (source->is_offline()) return offline_error(source->key(), *source);
             if (source->is_quarantined() && has_peers_)
                 return make_error(ErrorCode::QUORUM_LOST,
                                   "a partition of the topic is damaged here and made whole from "

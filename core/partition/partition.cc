@@ -41,11 +41,18 @@ Error changed_meanwhile(PartitionKey key) {
     return make_error(ErrorCode::LOG_CLOSED, log_name(key) + " changed meanwhile");
 }
 
-Error offline_error(PartitionKey key) {
+Error offline_error(PartitionKey key, const Partition& lost) {
+    const std::string name =
+        "partition " + std::to_string(key.partition.value) + " (" + partition_folder(key) + ")";
+    if (lost.awaits_replicas()) {
+        return make_error(ErrorCode::QUORUM_LOST,
+                          name +
+                              " is offline until the other nodes have read their replicas: start "
+                              "every node, and retry (runbook RB-1)");
+    }
     return make_error(ErrorCode::DIVERGENT_COMMITTED,
-                      "partition " + std::to_string(key.partition.value) + " (" +
-                          partition_folder(key) +
-                          ") is offline, because no node is known to have all its messages: put "
+                      name +
+                          " is offline, because no node is known to have all its messages: put "
                           "its files back, or run `mortarmq topics give-up` (runbook RB-1)");
 }
 
@@ -301,6 +308,7 @@ std::vector<Sequence> Partition::segment_ends() const {
 
 void Partition::set_availability(Availability availability) {
     if (std::exchange(availability_, availability) == availability) return;
+    if (!is_offline()) needs_operator_ = false;
     parts_.listener.on_state_changed(*this);
     committed_.notify_all();
 }

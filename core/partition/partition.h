@@ -161,6 +161,9 @@ class Partition final : public ReplicatedLog {
     bool is_lost(bool has_peers) const { return has_peers ? is_offline() : is_quarantined(); }
     Availability availability() const override { return availability_; }
     void set_availability(Availability availability) override;
+    void set_needs_operator(bool needs_operator) override { needs_operator_ = needs_operator; }
+    // It is offline, but may come back by itself once every node has reported its replica.
+    bool awaits_replicas() const { return is_offline() && !needs_operator_; }
     std::uint64_t size_bytes() const override { return log_->stats().size_bytes; }
     std::vector<Sequence> segment_ends() const override;
     bool is_unopenable() const override { return is_unopenable_; }
@@ -253,6 +256,7 @@ class Partition final : public ReplicatedLog {
     State state_;
     Quarantine quarantine_ = Quarantine::NONE;
     Availability availability_ = Availability::ONLINE;
+    bool needs_operator_ = false;
     bool is_unopenable_ = false;
     std::shared_ptr<PartitionLog> log_;
     ProducerWindows windows_;
@@ -279,7 +283,7 @@ class Partition final : public ReplicatedLog {
 std::string partition_folder(PartitionKey key);
 // LOG_CLOSED, for an operation whose partition or log was replaced while it was suspended.
 Error changed_meanwhile(PartitionKey key);
-// DIVERGENT_COMMITTED, for the clients of an offline partition.
-Error offline_error(PartitionKey key);
+// For the clients of partition `key`, whose log or companion is lost: QUORUM_LOST while that awaits replicas, else DIVERGENT_COMMITTED.
+Error offline_error(PartitionKey key, const Partition& lost);
 
 }  // namespace mortar

@@ -125,7 +125,7 @@ Result<Partition*> Admission::find(const PublishRequest& pub, PartitionIndex ind
         return make_error(ErrorCode::INVALID_TOPIC, "only the broker writes to an internal topic");
     if (!pub.is_internal && rules_of(pub.topic_id).cleanup.is_mirror)
         return make_error(ErrorCode::INVALID_TOPIC, MIRROR_REFUSAL);
-    if (partition->is_offline()) return offline_error(partition->key());
+    if (partition->is_offline()) return offline_error(partition->key(), *partition);
     if (has_peers_ && partition->faulty_from())
         return make_error(ErrorCode::QUORUM_LOST,
                           "the partition is damaged here and is being repaired: retry");

@@ -263,7 +263,8 @@ Error TopicReader::unreadable(TopicId topic_id, const ReadPosition& from) const 
     if (!range.ok()) return range.error();
     const PartitionKey key{topic_id, from.partition};
     const Partition* companion = messages_.stored().companion_at(key, from.sequence);
-    if (companion != nullptr && companion->is_lost(view_.has_peers())) return offline_error(key);
+    if (companion != nullptr && companion->is_lost(view_.has_peers()))
+        return offline_error(key, *companion);
     return make_error(ErrorCode::QUORUM_LOST,
                       "partition " + log_name(key) + " cannot be read at present: retry");
 }

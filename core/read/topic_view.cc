@@ -22,7 +22,7 @@ Result<TopicView::Range> TopicView::range_of(PartitionKey key) const {
                                                             " partitions, numbered from 0");
     }
     Partition* partition = partitions_.find(key);
-    if (partition != nullptr && partition->is_offline()) return offline_error(key);
+    if (partition != nullptr && partition->is_offline()) return offline_error(key, *partition);
     if (partition != nullptr && partition->is_quarantined() && !has_peers_)
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           "partition " + log_name(key) + " is corrupt");

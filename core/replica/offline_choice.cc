@@ -119,6 +119,14 @@ const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::s
     return best;
 }
 
+std::optional<bool> needs_operator(std::span<const ReplicaClaim> claims, std::size_t node_count) {
+    if (choose_complete(claims, node_count) != nullptr) return false;
+    if (claims.size() == node_count || is_beyond_budget(claims) ||
+        !std::ranges::all_of(claims, &ReplicaClaim::is_open))
+        return true;
+    return std::nullopt;
+}
+
 void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
                        std::size_t node_count, bool may_go_offline,
                        const std::set<PartitionKey>& unusable) {

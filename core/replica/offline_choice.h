@@ -2,6 +2,7 @@
 // its lost records costs. All functions are pure. docs/replication.md, "Offline partitions", has the argument.
 #pragma once
 
+#include <optional>
 #include <set>
 #include <span>
 #include <vector>
@@ -31,6 +32,10 @@ struct ReplicaClaim {
 
 // A replica that provably holds every committed record; null if there is none. Of equal ones, the first.
 const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::size_t node_count);
+
+// Whether an offline log with these claims stays offline until an operator acts. Nothing if that depends on the nodes that have not
+// reported.
+std::optional<bool> needs_operator(std::span<const ReplicaClaim> claims, std::size_t node_count);
 
 // Removes from an UNCLEAN choice the obstacles that are offline logs with a complete replica, and chooses that. If may_go_offline,
 // it also moves those beyond the fault budget to Choice::offline. The outcome is CHOSEN if no obstacle is left.

@@ -70,6 +70,7 @@ void OfflineLogs::run(Fiber& fiber) {
                               {{"log", log_name(key)}, {"reason", surveyed.error().to_string()}});
         }
         send_report(keys);
+        judge_outlooks();
         if (LeaderRole* leader = serving_(); leader != nullptr && needs_election(*leader))
             call_election(*leader,
                           "a log is to go offline, or an offline one is complete or deleted");
@@ -191,6 +192,23 @@ std::vector<ReplicaClaim> OfflineLogs::claims_of(PartitionKey key) const {
         if (found != replicas.end() && found->log == key) add(follower.node_id, *found);
     }
     return claims;
+}
+
+void OfflineLogs::on_report(NodeId node, peer::Offline report) {
+    reports_[node] = std::move(report);
+    judge_outlooks();
+}
+
+// Clients are told to retry until it is certain that retrying is futile.
+void OfflineLogs::judge_outlooks() {
+    if (serving_() == nullptr) return;
+    for (const PartitionKey key : serving_()->offline_logs()) {
+        ReplicatedLog* log = logs_.find(key);
+        if (log == nullptr) continue;
+        const std::optional<bool> is_needed = needs_operator(claims_of(key), options_.nodes.size());
+        MORTAR_SOMETIMES(!is_needed, "offline: a log waits for the report of a node");
+        if (is_needed) log->set_needs_operator(*is_needed);
+    }
 }
 
 bool OfflineLogs::needs_election(const LeaderRole& leader) const {

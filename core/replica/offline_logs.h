@@ -33,7 +33,7 @@ class OfflineLogs {
     // A log of this node has gone offline.
     void on_offline();
     void on_channel_down(NodeId node) { reports_.erase(node); }
-    void on_report(NodeId node, peer::Offline report) { reports_[node] = std::move(report); }
+    void on_report(NodeId node, peer::Offline report);
     // The leader has tried to repair its replica. If no follower can help for long, an election takes the log offline.
     void on_repair_ended(PartitionKey key, const Result<void>& result);
 
@@ -73,6 +73,7 @@ class OfflineLogs {
     Result<void> survey(Fiber& fiber, PartitionKey key);
     std::optional<peer::OfflineReplica> own_replica(PartitionKey key) const;
     void send_report(const std::vector<PartitionKey>& keys) const;
+    void judge_outlooks();
     bool needs_election(const LeaderRole& leader) const;
     void call_election(LeaderRole& leader, const char* reason);
 

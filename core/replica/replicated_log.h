@@ -88,6 +88,8 @@ class ReplicatedLog {
     // An offline log is neither served nor replicated. The metadata log is always online.
     virtual Availability availability() const { return Availability::ONLINE; }
     virtual void set_availability(Availability) {}
+    // Whether the leader has found that this offline log will not come back without an operator.
+    virtual void set_needs_operator(bool /*needs_operator*/) {}
     bool is_offline() const { return availability() != Availability::ONLINE; }
     // Of the records that it holds, roughly. 0 if it does not tell.
     virtual std::uint64_t size_bytes() const { return 0; }

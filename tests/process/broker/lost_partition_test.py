@@ -48,6 +48,27 @@ const client = await connect({ addresses: [process.argv[1]] });
 for (let i = 0; i < 10; ++i) await client.publish("lost", "m").then(({ partition }) => console.log(`${partition}`), () => {});
 await client.close();
 """
+# These end once ten messages in a row have been stored, each before the next was published.
+PYTHON_STREAM = """
+import os, signal, sys, time
+sys.path.insert(0, "python")
+import mortarmq
+signal.alarm(60)
+client, stored = mortarmq.Client(sys.argv[1]), 0
+while stored < 10:
+    future = client.publish_async("lost", "m")
+    time.sleep(0.1)
+    stored = stored + 1 if future.done() and not future.exception() else 0
+os._exit(0)
+"""
+JAVASCRIPT_STREAM = """
+import { connect } from "./js/mortarmq.js";
+import { setTimeout as sleep } from "node:timers/promises";
+setTimeout(process.exit, 60000, 1);
+const client = await connect({ addresses: [process.argv[1]] });
+for (let stored = 0; stored < 10;) stored = await Promise.race([client.publish("lost", "m").then(() => stored + 1), sleep(100, 0)]);
+process.exit(0);
+"""
 
 
 def kafka_fetch_error(node):
@@ -217,6 +238,25 @@ class LossTest(unittest.TestCase):
 
 
 class Cluster(LossTest):
+    def test_clients_wait_for_the_node_that_can_prove_a_replica_complete(self):
+        self.start_without(lambda node: node.data / "topics/1/0")
+        self.expect_only_it_stops()
+        self.cli("topics", "alter", "lost", "--partitions", 2)
+        wait_until(lambda: all(node.status().get("quarantined_partitions") for node in self.nodes), "all nodes know")
+        self.stop(*self.nodes)
+        first, second, third = self.nodes
+        for node in first, third:
+            (self.cluster.root / f"away{node.number}").rename(self.paths[node])
+        for node in first, second:
+            node.start()
+        for command in ([sys.executable, "-B", "-c", PYTHON_STREAM], ["node", "--input-type=module", "-e", JAVASCRIPT_STREAM]):
+            subprocess.run([*command, self.cluster.addresses], cwd=TOOLS, check=True)
+        with self.cluster.popen("consume", "lost", "--partition", 0, "--from", "earliest", "--count", 1, "--timeout", 60,
+                                stdout=subprocess.PIPE) as reader:
+            self.assertRaises(subprocess.TimeoutExpired, reader.wait, 3)
+            third.start()
+            self.assertEqual(reader.communicate()[0].decode(), LINES[0])
+
     def test_the_other_topics_are_backed_up(self):
         self.start_with_a_corrupt_message()
         self.back_up_the_rest()

@@ -136,6 +136,34 @@ TEST(Producer, avoids_an_offline_partition_for_a_minute) {
     }));
 }
 
+TEST(Producer, avoids_a_partition_that_keeps_lacking_a_majority) {
+    ClientWorld world;
+    world.broker.add_topic("orders", 4);
+    bool is_refusing = true;
+    int refusal_count = 0;
+    world.broker.script = [&](wire::Op op, std::uint64_t) {
+        if (op != wire::Op::PUB || !is_refusing) return Fault{};
+        is_refusing = ++refusal_count < 6;
+        return Fault{Fault::Kind::ERROR_BEFORE, ErrorCode::QUORUM_LOST};
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        Producer producer(world.env(), world.link_options());
+        producer.start();
+        EXPECT_TRUE(producer.publish(fiber, "orders", "", "v").ok());
+        const auto used_count = [&] {
+            std::set<PartitionIndex> used;
+            for (int i = 0; i < 8; ++i)
+                used.insert(producer.publish(fiber, "orders", "", "v")->partition);
+            return used.size();
+        };
+        EXPECT_EQ(used_count(), 3u);
+        EXPECT_TRUE(
+            fiber.scheduler().sleep_until(fiber, world.env().clock.now() + seconds(5)).ok());
+        EXPECT_EQ(used_count(), 4u);
+        producer.close(fiber);
+    }));
+}
+
 TEST(Producer, a_lost_answer_is_asked_again_and_stored_once) {
     ClientWorld world;
     world.broker.add_topic("orders", 1);

@@ -86,6 +86,18 @@ TEST(OfflineChoice, a_replica_must_cover_what_a_majority_claims) {
     EXPECT_EQ(complete({WIPED, WIPED, WIPED}), 0);
 }
 
+TEST(OfflineChoice, needs_an_operator_only_if_no_further_report_can_help) {
+    const auto needs = [](const std::vector<Replica>& replicas) {
+        return needs_operator(claims_of(replicas), 3);
+    };
+    EXPECT_EQ(needs({}), std::nullopt);
+    EXPECT_EQ(needs({WIPED, {.is_uncertain = true}}), std::nullopt);
+    EXPECT_EQ(needs({{.lost_through = 10}, {.last = 99}}), std::nullopt);
+    EXPECT_EQ(needs({{.lost_through = 10}, {}}), false);
+    EXPECT_EQ(needs({GONE, GONE}), true);
+    EXPECT_EQ(needs({GONE, WIPED, {}}), true);
+}
+
 TEST(OfflineChoice, a_deposed_leaders_records_do_not_win) {
     EXPECT_EQ(complete({{120, 2, 2}, {}}), 2);
     // Its node was installed without this log.

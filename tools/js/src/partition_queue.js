@@ -9,6 +9,9 @@ import { backoffMs, now } from "./time.js";
 
 const PARTITION_WINDOW = 1024;
 const OFFLINE_AVOIDED_MS = 60000;
+// A partition without a majority is avoided after this many retries. Each further one renews that.
+const RETRIES_BEFORE_AVOIDING = 5;
+const WAITING_AVOIDED_MS = 5000;
 
 /** @typedef {import("./producer.js").Publication} Publication */
 /** @typedef {import("./errors.js").MortarError} MortarError */
@@ -181,6 +184,7 @@ export class PartitionQueue {
     this.#sentCount = 0;
     this.lastError = error;
     if (error.name === "DIVERGENT_COMMITTED") this.#avoidedUntil = now() + OFFLINE_AVOIDED_MS;
+    if (error.name === "QUORUM_LOST" && this.#failures >= RETRIES_BEFORE_AVOIDING) this.#avoidedUntil = now() + WAITING_AVOIDED_MS;
     const [first] = this.#numbered;
     const isForgotten = error.name === "SEQ_EXPIRED" || error.name === "SEQ_GAP";
     if (isForgotten && first.number > 1 && !first.mayBeStored) {

@@ -586,7 +586,11 @@ Result<void> Broker::serve(Fiber& fiber) {
                               [&parts](Fiber& own) { parts.server->serve(own, *parts.console); });
     }
     if (parts.kafka_node != nullptr) {
-        parts.kafka_server = std::make_unique<kafka::Server>(*parts.kafka_node, *parts.server);
+        const SessionContext& native = parts.server->context();
+        parts.kafka_server = std::make_unique<kafka::Server>(
+            *parts.kafka_node,
+            kafka::SharedWithNative{native.auth, native.frame_budget, native.frame_reserve,
+                                    parts.server->budgets()});
         for (const BrokerParts::KafkaPort& port : parts.kafka_ports) {
             parts.accepting.spawn("broker.accept_kafka", [&parts, &port](Fiber& own) {
                 parts.kafka_server->serve(own, *port.listener, port.name);

@@ -10,8 +10,8 @@
 
 #include "core/admin/admin_gate.h"
 #include "core/admin/stats.h"
+#include "core/frontend/client_status.h"
 #include "core/http/static_file.h"
-#include "core/session/client_status.h"
 
 namespace mortar {
 

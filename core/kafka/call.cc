@@ -15,13 +15,14 @@ std::string_view denied_action(Right right) {
 }
 
 // Null if the client has that right for every group.
-const Permissions* limits_on_groups(const Access& access, Right right) {
+const Permissions* limits_on_groups(const ConnectedCaller& access, Right right) {
     const Permissions* permissions = access.permissions();
     return permissions != nullptr && right == Right::SEE && permissions->monitor ? nullptr
                                                                                  : permissions;
 }
 
-bool is_granted(const Access& access, Right right, ResourceKind kind, std::string_view name) {
+bool is_granted(const ConnectedCaller& access, Right right, ResourceKind kind,
+                std::string_view name) {
     if (right == Right::CREATE && access.may(right, ResourceKind::CLUSTER)) return true;
     return access.may(right, kind, name);
 }

@@ -2,11 +2,11 @@
 // Suspends: open_coordinator, open_group, catch_up_or_close.
 #pragma once
 
+#include "core/frontend/authentication.h"
 #include "core/kafka/failed_batches.h"
 #include "core/kafka/node.h"
 #include "core/kafka/requests.h"
 #include "core/kafka/response_queue.h"
-#include "core/session/access.h"
 
 namespace mortar::kafka {
 
@@ -44,7 +44,7 @@ struct Call {
 
     Fiber& fiber;
     Node& node;
-    Access& access;
+    ConnectedCaller& access;
     const Requester& requester;
     OutboxBudget& memory;
     const std::shared_ptr<FailedBatches>& failed_batches;

@@ -1,12 +1,12 @@
 #include "core/kafka/connection.h"
 
 #include "core/fiber/deadline.h"
+#include "core/frontend/connection_limits.h"
+#include "core/frontend/linger.h"
+#include "core/frontend/request_reader.h"
 #include "core/kafka/handlers.h"
 #include "core/kafka/shown_name.h"
 #include "core/meta/authorization.h"
-#include "core/session/connection.h"
-#include "core/session/limits.h"
-#include "core/session/request_reader.h"
 
 namespace mortar::kafka {
 namespace {
@@ -26,22 +26,21 @@ bool survives_acl_changes(ApiKey key) {
 
 }  // namespace
 
-Connection::Connection(Node& node, const SessionContext& context, SessionShared& shared,
-                       RefusalLog& log, std::unique_ptr<Conn> conn, std::string_view listener)
+Connection::Connection(Node& node, const SharedWithNative& shared, RefusalLog& log,
+                       std::unique_ptr<Conn> conn, std::string_view listener)
     : node_(node),
-      context_(context),
       shared_(shared),
       log_(log),
       conn_(std::move(conn)),
       listener_(listener),
       peer_(conn_->peer_address()),
-      login_(node, context.auth, peer_),
+      login_(node, shared.auth, peer_),
       login_deadline_(deadline_after(node.env.clock, wire::CONNECT_TIMEOUT)),
-      outbox_(&shared.outbox_budget),
+      outbox_(&shared.budgets.outbox_budget),
       responses_(outbox_),
       failed_batches_(std::make_shared<FailedBatches>(node.env.clock)),
       fetch_session_(node.fetch_sessions),
-      read_ahead_(node.env, node.terms, node.read_ahead, shared.outbox_budget),
+      read_ahead_(node.env, node.terms, node.read_ahead, shared.budgets.outbox_budget),
       reading_(node.env.scheduler) {}
 
 void Connection::run(Fiber& fiber) {
@@ -80,7 +79,7 @@ void Connection::end_if_revoked() {
 }
 
 std::optional<ClientStatus> Connection::status() const {
-    const Access* access = login_.granted_access();
+    const ConnectedCaller* access = login_.granted_access();
     if (access == nullptr) return std::nullopt;
     return ClientStatus{.peer = peer_,
                         .token = access->principal().name,
@@ -106,8 +105,8 @@ void Connection::run_reader(Fiber& fiber) {
 
 Result<void> Connection::read_requests(Fiber& fiber) {
     const Clock& clock = node_.env.clock;
-    RequestReader reader(*conn_, clock, context_.frame_budget, context_.frame_reserve,
-                         shared_.skip_turns, RequestReader::Shortage::WAIT);
+    RequestReader reader(*conn_, clock, shared_.frame_budget, shared_.frame_reserve,
+                         shared_.budgets.skip_turns, RequestReader::Shortage::WAIT);
     while (!is_stopped_ && !fiber.is_cancelled()) {
         MORTAR_TRY(wait_for_room(fiber));
         const bool is_known = login_.is_authenticated();
@@ -230,7 +229,7 @@ Result<Request> Connection::admit_request(Fiber& fiber, ByteSpan frame) {
 
 // Fetches shrink when the outboxes are full. Other responses cannot, and many have no code that asks for a retry.
 Result<void> Connection::admit_response(std::size_t bytes) {
-    if (bytes <= OutboxBudget::SHARE_BYTES || !shared_.outbox_budget.is_full()) return {};
+    if (bytes <= OutboxBudget::SHARE_BYTES || !shared_.budgets.outbox_budget.is_full()) return {};
     if (response_memory_.emplace(node_.response_memory, bytes).is_granted()) return {};
     response_memory_.reset();
     return make_error(
@@ -241,13 +240,13 @@ Result<void> Connection::admit_response(std::size_t bytes) {
 Result<void> Connection::serve(Fiber& fiber, const Request& request,
                                const std::shared_ptr<Response>& response) {
     if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
-    Access& access = *MORTAR_TRY(login_.access(request.client_id));
+    ConnectedCaller& access = *MORTAR_TRY(login_.access(request.client_id));
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
     Call call{fiber,
               node_,
               access,
               login_.requester(),
-              shared_.outbox_budget,
+              shared_.budgets.outbox_budget,
               failed_batches_,
               fetch_session_,
               read_ahead_,

@@ -4,21 +4,29 @@
 // Suspends: run, until the connection is closed.
 #pragma once
 
+#include "core/frontend/client_status.h"
+#include "core/frontend/connection_budgets.h"
 #include "core/kafka/failed_batches.h"
 #include "core/kafka/login.h"
 #include "core/kafka/produce_stream.h"
 #include "core/kafka/refusal_log.h"
 #include "core/kafka/response_queue.h"
-#include "core/session/client_status.h"
-#include "core/session/dispatch.h"
 
 namespace mortar::kafka {
 
 struct Call;
 
+// What Kafka connections share with native ones. All of it outlives them.
+struct SharedWithNative {
+    const ClientAuth& auth;
+    wire::FrameBudget& frame_budget;
+    std::shared_ptr<Quota> frame_reserve;  // see RequestReader
+    ConnectionBudgets& budgets;
+};
+
 class Connection {
   public:
-    Connection(Node& node, const SessionContext& context, SessionShared& shared, RefusalLog& log,
+    Connection(Node& node, const SharedWithNative& shared, RefusalLog& log,
                std::unique_ptr<Conn> conn, std::string_view listener);
 
     void run(Fiber& fiber);
@@ -48,8 +56,7 @@ class Connection {
     Result<void> write_parts(Fiber& fiber, std::vector<Outbox::Part> parts);
 
     Node& node_;
-    const SessionContext& context_;
-    SessionShared& shared_;
+    const SharedWithNative& shared_;
     RefusalLog& log_;
     std::unique_ptr<Conn> conn_;
     std::string listener_;

@@ -28,7 +28,7 @@ Error leader_silent() {
 // Only a TopicCreation has a receipt.
 Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& metadata,
                                const ControllerCall& call, std::uint16_t default_count) {
-    TopicAdmin& topics = term.serving.topics;
+    TopicAdmin& topics = term.topics;
     if (const auto* creation = std::get_if<TopicCreation>(&call))
         return topics.create(fiber, *creation);
     if (const auto* used = std::get_if<CreateByUse>(&call)) {

@@ -2,8 +2,8 @@
 
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
+#include "core/frontend/connection_limits.h"
 #include "core/kafka/user_rights.h"
-#include "core/session/limits.h"
 
 namespace mortar::kafka {
 namespace {
@@ -64,7 +64,7 @@ bool Login::is_revoked() const {
     return !is_still_accepted(auth_, *principal_);
 }
 
-Result<Access*> Login::access(std::string_view client_id) {
+Result<ConnectedCaller*> Login::access(std::string_view client_id) {
     if (access_) return &*access_;
     if (is_undecided_)
         return make_error(ErrorCode::NOT_AUTHENTICATED,
@@ -80,7 +80,7 @@ Result<Access*> Login::access(std::string_view client_id) {
     } else if (principal_->permissions != nullptr) {
         requester_ = TokenRequester{principal_->token_id};
     }
-    return &access_.emplace(node_.env, auth_, peer_, *principal_,
+    return &access_.emplace(node_.env, peer_, *principal_,
                             std::string(client_id.substr(0, LOGGED_CLIENT_ID_BYTES_MAX)));
 }
 

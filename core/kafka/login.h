@@ -4,11 +4,11 @@
 // Suspends: what takes Fiber&.
 #pragma once
 
+#include "core/frontend/authentication.h"
 #include "core/kafka/messages/login.h"
 #include "core/kafka/node.h"
 #include "core/kafka/response_queue.h"
 #include "core/kafka/scram.h"
-#include "core/session/access.h"
 
 namespace mortar::kafka {
 
@@ -20,12 +20,12 @@ class Login {
 
     bool is_authenticated() const { return principal_.has_value(); }
     // Null until the first request after the login.
-    const Access* granted_access() const { return access_ ? &*access_ : nullptr; }
+    const ConnectedCaller* granted_access() const { return access_ ? &*access_ : nullptr; }
     bool is_revoked() const;
     // Who the client is, for the leader. It is known once `access` has succeeded.
     const Requester& requester() const { return requester_; }
     // For any other request. It ends the login. NOT_AUTHENTICATED.
-    Result<Access*> access(std::string_view client_id);
+    Result<ConnectedCaller*> access(std::string_view client_id);
 
     static bool serves(ApiKey key);
     Result<void> serve(Fiber& fiber, const Request& request, Response& response);
@@ -50,7 +50,7 @@ class Login {
     bool is_undecided_ = false;  // the login has ended, but its token could not be checked
     std::unique_ptr<ScramExchange> scram_;  // null with PLAIN
     std::optional<Principal> principal_;
-    std::optional<Access> access_;
+    std::optional<ConnectedCaller> access_;
     Requester requester_;
 };
 

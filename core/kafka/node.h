@@ -30,7 +30,7 @@ struct Node : NodeParts {
     std::optional<NodeId> leader() const {
         if (replica.office_held() && !replica.check_lease().ok()) return std::nullopt;
         const std::optional<NodeId> known =
-            gate.serving() != nullptr ? config.node_id : replica.status().leader;
+            gate.hold_term() != nullptr ? config.node_id : replica.status().leader;
         return known && brokers.live().contains(*known) ? known : std::nullopt;
     }
 

@@ -1,8 +1,8 @@
 #include "core/kafka/produce_stream.h"
 
 #include "core/fiber/deadline.h"
+#include "core/frontend/connection_limits.h"
 #include "core/kafka/messages/records.h"
-#include "core/session/limits.h"
 
 namespace mortar::kafka {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <list>
 
+#include "core/frontend/request_reader.h"
 #include "core/kafka/requests.h"
-#include "core/session/request_reader.h"
 
 namespace mortar::kafka {
 

@@ -250,7 +250,7 @@ class Fetch {
             is_cut_off_ =
                 2 * bytes >= clamped_bytes(request_.bytes_max) && bytes >= FETCH_STEP_BYTES;
         } else if (source.next.plus(BacklogPace::BACKLOG_COUNT_MIN) <= source.visible) {
-            resume_at_ = term().serving.publisher.backlog_pace().on_delivered(
+            resume_at_ = term().publisher.backlog_pace().on_delivered(
                 env_.clock.recent(), encoder_.bytes() - bytes, encoder_.item_count() - item_count);
         }
     }

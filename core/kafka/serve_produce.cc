@@ -89,7 +89,7 @@ class Produce {
                                        std::min(pace.held_until(), began_at_ + timeout_ / 2));
         if (call_.fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
         Result<std::shared_ptr<Term>> term = call_.node.terms.enter();
-        publisher_ = term.ok() ? &(*term)->serving.publisher : nullptr;
+        publisher_ = term.ok() ? &(*term)->publisher : nullptr;
         return term;
     }
 

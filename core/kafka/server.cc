@@ -1,7 +1,7 @@
 #include "core/kafka/server.h"
 
 #include "core/fiber/deadline.h"
-#include "core/session/limits.h"
+#include "core/frontend/connection_limits.h"
 
 namespace mortar::kafka {
 
@@ -9,7 +9,7 @@ void Server::serve(Fiber& fiber, Listener& listener, std::string_view name) {
     while (true) {
         Result<std::unique_ptr<Conn>> accepted = listener.accept(fiber);
         if (!accepted.ok()) return;
-        if (sessions_.is_full() || !node_.env.scheduler.has_room(CONNECTION_FIBERS)) {
+        if (shared_.budgets.is_full() || !node_.env.scheduler.has_room(CONNECTION_FIBERS)) {
             log_.warn("connection_refused", (*accepted)->peer_address(),
                       "the maximum of connections is reached");
             (*accepted)->close();
@@ -25,14 +25,13 @@ void Server::serve(Fiber& fiber, Listener& listener, std::string_view name) {
 }
 
 void Server::start(std::unique_ptr<Conn> conn, std::string_view listener) {
-    const auto connection = connections_.try_emplace(
-        connections_.end(), sessions_.take_connection_id(), node_, sessions_.context(),
-        sessions_.shared(), log_, std::move(conn), listener);
-    ++sessions_.shared().other_connection_count;
+    const auto connection =
+        connections_.try_emplace(connections_.end(), shared_.budgets.add_connection(), node_,
+                                 shared_, log_, std::move(conn), listener);
     running_.spawn("kafka.connection", [this, connection](Fiber& fiber) {
         connection->second.run(fiber);
         connections_.erase(connection);
-        --sessions_.shared().other_connection_count;
+        shared_.budgets.remove_connection();
         ended_.notify_all();
     });
 }

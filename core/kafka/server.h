@@ -5,14 +5,13 @@
 #include <map>
 
 #include "core/kafka/connection.h"
-#include "core/session/server.h"
 
 namespace mortar::kafka {
 
 class Server {
   public:
-    Server(Node& node, SessionServer& sessions)
-        : node_(node), sessions_(sessions), log_(node.env), running_(node.env.scheduler) {}
+    Server(Node& node, SharedWithNative shared)
+        : node_(node), shared_(std::move(shared)), log_(node.env), running_(node.env.scheduler) {}
 
     // Until the listener is closed.
     void serve(Fiber& fiber, Listener& listener, std::string_view name);
@@ -27,7 +26,7 @@ class Server {
     void start(std::unique_ptr<Conn> conn, std::string_view listener);
 
     Node& node_;
-    SessionServer& sessions_;
+    SharedWithNative shared_;
     RefusalLog log_;
     std::map<std::uint64_t, Connection> connections_;  // they share their ids with native ones
     Event ended_;

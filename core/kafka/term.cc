@@ -7,7 +7,7 @@ OffsetLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions&
     const peer::ClusterId& id = node.promises.cluster_id();
     const std::uint64_t digest = load_be<std::uint64_t>(&id[0]) ^ load_be<std::uint64_t>(&id[8]);
     return {node.env,       node.metadata,
-            node.keeper,    term.serving.publisher,
+            node.keeper,    term.publisher,
             term.retention, term.view,
             term.reader,    node.partitions,
             node.journal,   !node.replica.is_single(),
@@ -16,13 +16,14 @@ OffsetLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions&
 
 }  // namespace
 
-Term::Term(const NodeParts& node, Serving& services, RetentionService& retention_service,
-           const TermOptions& options, std::function<std::int64_t()> new_producer_id)
+Term::Term(const NodeParts& node, const LeaderServices& services, const TermOptions& options,
+           std::function<std::int64_t()> new_producer_id)
     : leader_epoch(node.replica.status().leader_epoch),
-      serving(services),
-      retention(retention_service),
+      publisher(services.publisher),
+      topics(services.topics),
+      retention(services.retention),
       view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
-      reader(node.env, view, *serving.messages, options.groups.check_lease),
+      reader(node.env, view, services.messages, options.groups.check_lease),
       coordinator(log_parts(node, *this, options), options.groups),
       transactions(log_parts(node, *this, options), coordinator, options.transactions,
                    std::move(new_producer_id)) {}
@@ -40,13 +41,12 @@ Terms::Terms(const NodeParts& node, TermOptions options, bool has_listener)
 Result<std::shared_ptr<Term>> Terms::enter() const {
     MORTAR_TRY(options_.groups.check_lease());
     if (node_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
-    return std::shared_ptr<Term>(node_.gate.serving(), term_.get());
+    return std::shared_ptr<Term>(node_.gate.hold_term(), term_.get());
 }
 
-void Terms::on_term_started(Serving& serving, RetentionService& retention, Group& fibers) {
-    term_ = std::make_unique<Term>(node_, serving, retention, options_,
-                                   [this] { return new_producer_id(); });
-    retention.set_kafka_groups(&term_->coordinator.holds());
+void Terms::on_term_started(const LeaderServices& services, Group& fibers) {
+    term_ = std::make_unique<Term>(node_, services, options_, [this] { return new_producer_id(); });
+    term_->retention.set_kafka_groups(&term_->coordinator.holds());
     // Without a listener no group can appear, but those of earlier leaders still hold their messages.
     if (has_listener_ || node_.metadata.catalog().kafka_offsets_topic() != TopicId(0))
         term_->coordinator.start(fibers);

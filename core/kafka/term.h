@@ -1,19 +1,19 @@
 // Term is the listener's state while this node leads, and Terms keeps the current one.
 // Owns:     a request holds its Term until it ends, and the next term begins only when all have let go.
-// Errors:   those of Gate::check.
+// Errors:   those of LeaderGate.
 #pragma once
 
+#include "core/frontend/leader_gate.h"
 #include "core/kafka/producer_ids.h"
 #include "core/kafka/transaction_coordinator.h"
 #include "core/replica/node.h"
-#include "core/session/gate.h"
 
 namespace mortar::kafka {
 
 // All outlive the listener.
 struct NodeParts {
     Env& env;
-    const Gate& gate;
+    const LeaderGate& gate;
     const ReplicaNode& replica;
     MetadataLog& metadata;
     PartitionTable& partitions;
@@ -31,8 +31,8 @@ struct TermOptions {
 };
 
 struct Term {
-    Term(const NodeParts& node, Serving& services, RetentionService& retention_service,
-         const TermOptions& options, std::function<std::int64_t()> new_producer_id);
+    Term(const NodeParts& node, const LeaderServices& services, const TermOptions& options,
+         std::function<std::int64_t()> new_producer_id);
 
     // False until a new leader has committed what it inherited. The end of the range may then be below one that consumers have seen.
     bool knows_end(const TopicView::Range& range) const {
@@ -40,7 +40,8 @@ struct Term {
     }
 
     LeaderEpoch leader_epoch;
-    Serving& serving;
+    Publisher& publisher;
+    TopicAdmin& topics;
     RetentionService& retention;
     TopicView view;
     TopicReader reader;
@@ -56,11 +57,13 @@ class Terms final : public TermListener {
     // Only while this node holds the lease.
     Result<std::shared_ptr<Term>> enter() const;
     // Null while this node does not lead. Valid until the next suspension.
-    const Term* current() const { return node_.gate.serving() == nullptr ? nullptr : term_.get(); }
+    const Term* current() const {
+        return node_.gate.hold_term() == nullptr ? nullptr : term_.get();
+    }
     // On any node.
     std::int64_t new_producer_id() { return producer_ids_.next(node_.env.clock.wall_unix_ms()); }
 
-    void on_term_started(Serving& serving, RetentionService& retention, Group& fibers) override;
+    void on_term_started(const LeaderServices& services, Group& fibers) override;
     void on_term_ended() override;
     void on_term_closed() override;
 

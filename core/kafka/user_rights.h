@@ -1,7 +1,7 @@
 // Who a SCRAM user is to the rest of the broker.
 #pragma once
 
-#include "core/session/connect.h"
+#include "core/frontend/authentication.h"
 
 namespace mortar::kafka {
 

@@ -6,23 +6,18 @@
 
 #include <string>
 
-#include "core/service/caller.h"
 #include "core/session/connect.h"
 #include "core/session/declare.h"
 #include "core/session/query.h"
 
 namespace mortar {
 
-class Access : public Caller {
+class Access : public ConnectedCaller {
   public:
     Access(Env& env, const ClientAuth& auth, std::string peer, Principal principal,
            std::string client_name)
-        : Caller(env,
-                 {principal.name, std::move(peer), std::move(client_name), principal.permissions}),
-          auth_(auth),
-          principal_(std::move(principal)) {}
-
-    const Principal& principal() const { return principal_; }
+        : ConnectedCaller(env, std::move(peer), std::move(principal), std::move(client_name)),
+          auth_(auth) {}
 
     Result<void> check_publish(TopicId topic_id) {
         if (permissions() == nullptr || topic_id == last_published_) return {};
@@ -50,7 +45,6 @@ class Access : public Caller {
     Result<void> require(bool is_allowed, std::string_view action, const Topic& topic);
 
     const ClientAuth& auth_;
-    Principal principal_;
     std::optional<TopicId> last_replayed_;
     std::optional<TopicId> last_published_;  // topic ids are never reused
 };

@@ -1,55 +1,11 @@
 #include "core/session/connect.h"
 
-#include <algorithm>
-
-#include "core/meta/metadata_log.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
-namespace {
-
-const Sha256Digest* find_in_token_file(const ClientAuth& auth, ByteSpan token) {
-    const Sha256Digest digest = sha256(token);
-    // `echo TOKEN | sha256sum` hashes the line end too.
-    const std::string line = std::string(as_string_view(token)) + "\n";
-    const Sha256Digest line_digest = token.empty() ? digest : sha256(as_byte_span(line));
-    const Sha256Digest* found = nullptr;
-    for (const Sha256Digest& known : auth.token_digests) {
-        const bool equal = equal_constant_time(known, digest);
-        const bool equal_as_line = equal_constant_time(known, line_digest);
-        if (equal || equal_as_line) found = &known;
-    }
-    return found;
-}
-
-}  // namespace
 
 bool is_token_accepted(const ClientAuth& auth, ByteSpan token) {
     return authenticate(auth, token).has_value();
-}
-
-// No name of a named token has a colon.
-std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token) {
-    constexpr std::size_t DIGEST_BYTES_SHOWN = 4;
-    if (auth.token_digests.empty() && token.empty()) return Principal{"file:none"};
-    // Applications pass the contents of a file, with its line end.
-    const std::size_t size = as_string_view(token).find_last_not_of("\r\n") + 1;
-    const Sha256Digest* known = find_in_token_file(auth, token);
-    if (known == nullptr && size > 0) known = find_in_token_file(auth, token.first(size));
-    if (known != nullptr)
-        return Principal{"file:" + to_hex(ByteSpan(*known).first(DIGEST_BYTES_SHOWN)), *known};
-    if (auth.metadata == nullptr) return std::nullopt;
-    const NamedToken* named = auth.metadata->catalog().tokens().find(sha256(token.first(size)));
-    if (named == nullptr || auth.metadata->is_revoked_in_tail(named->token_id)) return std::nullopt;
-    return Principal{named->grant.name, named->grant.digest, named->token_id,
-                     std::make_shared<const Permissions>(named->grant.permissions)};
-}
-
-bool is_still_accepted(const ClientAuth& auth, const Principal& principal) {
-    if (principal.permissions != nullptr)
-        return auth.metadata->catalog().tokens().find(principal.token_id) != nullptr;
-    if (!principal.digest) return auth.token_digests.empty();
-    return std::ranges::count(auth.token_digests, *principal.digest) > 0;
 }
 
 Result<ByteSpan> token_of_connect(ByteSpan payload) {

@@ -5,9 +5,10 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/frontend/linger.h"
+#include "core/frontend/request_reader.h"
 #include "core/group/member.h"
 #include "core/session/limits.h"
-#include "core/session/request_reader.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
@@ -359,18 +360,6 @@ void Connection::tell_slow_consumer(Fiber& fiber, std::vector<ByteSpan> rest) {
     dispatch_.close();
     group_.cancel_and_join(fiber);  // one reads at a time
     linger(fiber, *conn_, context_.env.clock);
-}
-
-void linger(Fiber& fiber, Conn& conn, const Clock& clock) {
-    conn.shutdown_write();
-    const MonoTime deadline = deadline_after(clock, LINGER_TIMEOUT);
-    std::array<std::byte, 4096> dropped;
-    std::size_t dropped_bytes = 0;
-    while (dropped_bytes < LINGER_BYTES_MAX) {
-        const Result<std::size_t> count = conn.read(fiber, dropped, deadline);
-        if (!count.ok() || *count == 0) return;
-        dropped_bytes += *count;
-    }
 }
 
 }  // namespace mortar

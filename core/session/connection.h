@@ -17,7 +17,7 @@
 
 #include "core/deliver/delivery.h"
 #include "core/fiber/group.h"
-#include "core/session/client_status.h"
+#include "core/frontend/client_status.h"
 #include "core/session/dispatch.h"
 #include "core/wire/frame.h"
 
@@ -90,9 +90,5 @@ class Connection {
     MonoTime close_deadline_ = NEVER;
     Timer close_timer_;
 };
-
-// Ends our half and drops what the peer still sends, for a while: closing over unread bytes would
-// reset the connection, and a reset takes back what was sent last.
-void linger(Fiber& fiber, Conn& conn, const Clock& clock);
 
 }  // namespace mortar

@@ -73,7 +73,8 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     compactor_->start();
     if (!replica_->is_single())
         fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
-    if (term_listener_ != nullptr) term_listener_->on_term_started(*serving_, *retention_, fibers_);
+    if (term_listener_ != nullptr)
+        term_listener_->on_term_started({*publisher_, *topics_, *messages_, *retention_}, fibers_);
     ++door_count_;
     door_ = std::shared_ptr<void>(this, [this](void*) {
         --door_count_;

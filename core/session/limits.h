@@ -5,42 +5,24 @@
 #include <cstddef>
 
 #include "core/env/clock.h"
+#include "core/frontend/connection_limits.h"
 
 namespace mortar {
 
-inline constexpr std::size_t CONNECTION_COUNT_MAX = 10'000;
 inline constexpr std::size_t REFUSING_COUNT_MAX =
     64;  // connections over the maximum that are told so at one time
 
-// Past one of these the connection is not read any further, at a frame boundary.
-inline constexpr std::size_t UNANSWERED_COUNT_MAX = 1024;
-// In its place for a version 2 consumer that never publishes, which needs an ACK for each message.
+// In place of UNANSWERED_COUNT_MAX for a version 2 consumer that never publishes, which needs an ACK for each message.
 // It applies while OutboxBudget allows extra requests.
 inline constexpr std::size_t CONSUMER_UNANSWERED_COUNT_MAX = 16384;
-inline constexpr std::size_t UNANSWERED_BYTES_MAX = 32u << 20;
 inline constexpr std::size_t OUTBOX_BYTES_MAX = 8u << 20;
 inline constexpr std::size_t PRE_CONNECT_OUTBOX_BYTES_MAX = 64 * 1024;  // a stranger's PINGs
 // So many frames in a row, then everybody else goes first.
 inline constexpr int FRAMES_A_TURN = 128;
 
-// An authenticated client must send so much of an unfinished frame within each HALF_FRAME_TIMEOUT.
-inline constexpr std::size_t SLOW_LINK_RENEW_BYTES = 1024;
-
-inline constexpr Duration AUTH_FAILURE_DELAY = milliseconds(100);
-
 inline constexpr std::size_t WRITE_BYTES_MAX = 256 * 1024;  // one gather write
-inline constexpr std::size_t WRITE_PARTS_MAX = 64;
-inline constexpr Duration SLOW_CONSUMER_TIMEOUT = seconds(30);  // without a byte that goes out
 inline constexpr Duration SLOW_CONSUMER_GRACE =
     seconds(10);  // for telling it so, should it read again
-
-// From the decision to close to the close: earlier answers and the last ERR leave. Renewed while
-// bytes go out to a client that has connected.
-inline constexpr Duration CLOSE_TIMEOUT = seconds(5);
-// What the peer still sends is read and dropped for so long: a close with unread bytes would take
-// back the last ERR.
-inline constexpr Duration LINGER_TIMEOUT = seconds(1);
-inline constexpr std::size_t LINGER_BYTES_MAX = 32u << 20;
 
 // Of DECLARE, SUB and HEARTBEAT, from the frame to the answer: quorum_timeout.
 inline constexpr Duration REQUEST_TIMEOUT = milliseconds(2000);
@@ -48,6 +30,5 @@ inline constexpr Duration REQUEST_TIMEOUT = milliseconds(2000);
 inline constexpr Duration LEADER_WAIT_MAX = milliseconds(1000);
 // Connections of which such a request may be under way at one time; each holds a fiber for it.
 inline constexpr std::size_t REQUEST_FIBERS_MAX = 4096;
-inline constexpr std::size_t CONNECTION_FIBERS = 2;  // reader and writer
 
 }  // namespace mortar

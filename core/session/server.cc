@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
+#include "core/frontend/linger.h"
 #include "core/wire/codec.h"
 
 namespace mortar {
@@ -13,10 +14,10 @@ SessionServer::SessionServer(SessionContext context, std::unique_ptr<Listener> l
     : context_(std::move(context)),
       shared_(context_.outbox_bytes_max),
       listener_(std::move(listener)),
-      connection_count_max_(connection_count_max),
       running_(context_.env.scheduler),
       refusing_(context_.env.scheduler),
       timing_(context_.env.scheduler) {
+    shared_.connection_count_max = connection_count_max;
     shared_.request_fibers_max = request_fibers_max;
     timing_.spawn("session.timers",
                   [this](Fiber& fiber) { shared_.timers.run(fiber, context_.env.clock); });
@@ -28,7 +29,7 @@ void SessionServer::serve(Fiber& fiber, Listener& listener) {
     while (true) {
         Result<std::unique_ptr<Conn>> accepted = listener.accept(fiber);
         if (!accepted.ok()) return;
-        if (is_full()) {
+        if (shared_.is_full()) {
             refuse(std::move(accepted).value(), "the maximum of connections is reached");
         } else if (!context_.env.scheduler.has_room(CONNECTION_FIBERS)) {
             refuse(std::move(accepted).value(),
@@ -83,12 +84,13 @@ std::vector<ClientStatus> SessionServer::clients(const ClientFilter& filter) con
 }
 
 void SessionServer::start(std::unique_ptr<Conn> conn) {
-    const std::uint64_t id = take_connection_id();
+    const std::uint64_t id = shared_.add_connection();
     connections_.emplace(id, std::make_unique<Connection>(context_, shared_, std::move(conn)));
     if (is_dismissing_) connections_.at(id)->dismiss();
     running_.spawn("session.connection", [this, id](Fiber& fiber) {
         connections_.at(id)->run(fiber);
         connections_.erase(id);
+        shared_.remove_connection();
         ended_.notify_all();
     });
 }

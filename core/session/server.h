@@ -34,15 +34,11 @@ class SessionServer {
     void drain(Fiber& fiber);
     // Does not suspend.
     void end_revoked_connections();
-    std::size_t connection_count() const {
-        return connections_.size() + shared_.other_connection_count;
-    }
-    bool is_full() const { return connection_count() >= connection_count_max_; }
+    std::size_t connection_count() const { return shared_.connection_count; }
     // For the server of another protocol, which draws on the same memory.
     const SessionContext& context() const { return context_; }
-    SessionShared& shared() { return shared_; }
+    ConnectionBudgets& budgets() { return shared_; }
     std::vector<ClientStatus> clients(const ClientFilter& filter) const;
-    std::uint64_t take_connection_id() { return next_connection_++; }
     std::uint16_t port() const { return listener_->port(); }
 
   private:
@@ -52,9 +48,7 @@ class SessionServer {
     SessionContext context_;
     SessionShared shared_;
     std::unique_ptr<Listener> listener_;
-    std::size_t connection_count_max_;
     std::map<std::uint64_t, std::unique_ptr<Connection>> connections_;  // in order of arrival
-    std::uint64_t next_connection_ = 1;
     bool is_dismissing_ = false;
     Event ended_;  // a connection less
     Group running_;

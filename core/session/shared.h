@@ -6,18 +6,15 @@
 
 #include "core/fiber/quota.h"
 #include "core/fiber/timers.h"
-#include "core/wire/outbox.h"
+#include "core/frontend/connection_budgets.h"
 
 namespace mortar {
 
-struct SessionShared {
-    explicit SessionShared(std::size_t outbox_bytes_max) : outbox_budget(outbox_bytes_max) {}
+struct SessionShared : ConnectionBudgets {
+    using ConnectionBudgets::ConnectionBudgets;
 
     TimerQueue timers;
-    OutboxBudget outbox_budget;
     std::shared_ptr<Quota> read_turns = std::make_shared<Quota>(2);  // see ReadThrottle
-    std::shared_ptr<Quota> skip_turns = std::make_shared<Quota>(2);  // see RequestReader
-    std::size_t other_connection_count = 0;  // of other protocols; they count toward the maximum
     std::size_t request_fibers_max = 0;
     std::size_t request_fiber_count = 0;
     bool is_refusing_requests = false;  // told in the log once, until there is room again

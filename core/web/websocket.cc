@@ -6,6 +6,7 @@
 #include "core/fiber/deadline.h"
 #include "core/fiber/event.h"
 #include "core/fiber/mutex.h"
+#include "core/frontend/linger.h"
 #include "core/session/connection.h"
 #include "core/session/limits.h"
 #include "core/web/message_stream.h"

@@ -1,4 +1,4 @@
-#include "core/session/request_reader.h"
+#include "core/frontend/request_reader.h"
 
 #include <algorithm>
 #include <utility>

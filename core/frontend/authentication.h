@@ -1,0 +1,52 @@
+// Finds out from a token who a client of any protocol is.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "core/base/hash.h"
+#include "core/base/permissions.h"
+#include "core/service/caller.h"
+
+namespace mortar {
+
+class MetadataLog;
+
+// The digests of the tokens that may connect. Without any, only the empty token may.
+struct ClientAuth {
+    std::vector<Sha256Digest> token_digests;
+    const MetadataLog* metadata = nullptr;  // its named tokens may connect too
+};
+
+// Who a client is.
+struct Principal {
+    std::string name;  // for the log
+    // Of a named token, or as it stands in the token file. Nothing for a client without a token.
+    std::optional<Sha256Digest> digest = {};
+    MutationId token_id = {};
+    std::shared_ptr<const Permissions> permissions = nullptr;  // null: it may do everything
+};
+
+// It compares with all digests in constant time.
+std::optional<Principal> authenticate(const ClientAuth& auth, ByteSpan token);
+// False once its token is revoked, or removed from the file.
+bool is_still_accepted(const ClientAuth& auth, const Principal& principal);
+
+// The Caller of one connection.
+class ConnectedCaller : public Caller {
+  public:
+    ConnectedCaller(Env& env, std::string peer, Principal principal, std::string client_name)
+        : Caller(env,
+                 {principal.name, std::move(peer), std::move(client_name), principal.permissions}),
+          principal_(std::move(principal)) {}
+
+    const Principal& principal() const { return principal_; }
+
+  private:
+    Principal principal_;
+};
+
+}  // namespace mortar

@@ -96,19 +96,19 @@ Result<ByteVector> BackupSource::take_manifest(Fiber& fiber, std::uint64_t backu
         // This leader's own appends may have stalled, as when the followers are full. Nobody was told of those.
         if (const Result<Partition*> stalled = find_log(log.key);
             committed.is(ErrorCode::QUORUM_LOST) && stalled.ok() &&
-            (*stalled)->commit_seq() >= (*stalled)->inherited_end(options_.leader_epoch))
+            (*stalled)->commit_seq() >= (*stalled)->inherited_end(term_.leader_epoch))
             committed = {};
         if (!committed.is(ErrorCode::UNKNOWN_TOPIC) && !committed.is(ErrorCode::OUT_OF_RANGE))
             MORTAR_TRY(committed);
     }
-    MORTAR_TRY(options_.check_lease());
+    MORTAR_TRY(term_.check_lease());
     // Format 1 stored no start, and without one retention would not wait for this backup.
     const bool lacks_start = metadata_.catalog().features().retention &&
                              !metadata_.catalog().running_backups().contains(backup_id);
     MORTAR_SOMETIMES(lacks_start, "backup: the format is raised while it starts");
     if (lacks_start)
         return make_error(ErrorCode::QUORUM_LOST, "the start of the backup is not stored: retry");
-    BackupManifest manifest{backup_id, env_.clock.wall_unix_ms(), options_.leader_epoch,
+    BackupManifest manifest{backup_id, env_.clock.wall_unix_ms(), term_.leader_epoch,
                             metadata_.catalog()};
     for (BackupManifest::Log log : logs_to_copy(manifest.catalog)) {
         // A skipped topic needs an entry, in whose place the archive says that it is left out.
@@ -158,7 +158,7 @@ std::set<TopicId> BackupSource::lost_topics() const {
     for (const PartitionKey key : partitions_.quarantined(SIZE_MAX)) {
         const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
         if (topic == nullptr || (topic->is_internal() && !topic->is_companion()) ||
-            !partitions_.find(key)->is_lost(options_.has_peers))
+            !partitions_.find(key)->is_lost(term_.has_peers))
             continue;
         topics.insert({key.topic_id, metadata_.catalog().owner_of(*topic).topic_id});
     }
@@ -192,7 +192,7 @@ Result<Partition*> BackupSource::find_log(PartitionKey key) const {
     }
     Partition* log = partitions_.find(key);
     if (log != nullptr && log->is_offline()) return offline_error(log->key(), *log);
-    if (log != nullptr && log->is_quarantined() && !options_.has_peers) {
+    if (log != nullptr && log->is_quarantined() && !term_.has_peers) {
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           "log " + log_name(key) + " is corrupt, so a backup would be incomplete");
     }

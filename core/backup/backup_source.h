@@ -15,6 +15,7 @@
 
 #include "core/meta/backup_manifest.h"
 #include "core/meta/metadata_log.h"
+#include "core/partition/leader_term.h"
 #include "core/partition/partition_table.h"
 #include "core/produce/backlog_pace.h"
 #include "core/read/message_reader.h"
@@ -27,20 +28,15 @@ inline constexpr Duration BACKUP_IDLE_MAX = seconds(60);
 
 class BackupSource {
   public:
-    struct Options {
-        LeaderEpoch leader_epoch;
-        bool has_peers = false;
-        std::function<Result<void>()> check_lease;
-    };
     // pace: slows a backup down while publishers are busy.
     BackupSource(Env& env, MetadataLog& metadata, PartitionTable& partitions,
-                 MessageReader& messages, BacklogPace& pace, Options options)
+                 MessageReader& messages, BacklogPace& pace, LeaderTerm term)
         : env_(env),
           metadata_(metadata),
           partitions_(partitions),
           messages_(messages),
           pace_(pace),
-          options_(std::move(options)) {}
+          term_(std::move(term)) {}
 
     Result<ByteVector> serve(Fiber& fiber, const wire::BackupRequest& request);
     // The last record of this partition that no running backup needs any more.
@@ -76,7 +72,7 @@ class BackupSource {
     PartitionTable& partitions_;
     MessageReader& messages_;
     BacklogPace& pace_;
-    Options options_;
+    LeaderTerm term_;
     std::map<std::uint64_t, Progress> backups_;
 };
 

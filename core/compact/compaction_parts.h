@@ -18,7 +18,7 @@ struct CompactionParts {
     Publisher& publisher;
     const ProducePace& produce_pace;
     StoredReader& reader;
-    TopicView view;
+    const TopicView& view;
     std::function<bool()> is_writable;
     CompactionOptions options;
     CompactionStats stats = {};

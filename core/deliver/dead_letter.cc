@@ -64,12 +64,12 @@ struct DeadLetterWriter::Letter {
 };
 
 DeadLetterWriter::DeadLetterWriter(Env& env, PartitionTable& partitions, MessageReader& messages,
-                                   const Admission& admission, Publisher::Term term)
+                                   const Admission& admission, Appender::Options appending)
     : env_(env),
       partitions_(partitions),
       messages_(messages),
       admission_(admission),
-      term_(std::move(term)),
+      appender_(env.clock, admission, std::move(appending)),
       scans_(std::make_shared<Quota>(SCANS_MAX)) {}
 
 Result<void> DeadLetterWriter::check_writable(PartitionKey source) const {
@@ -168,19 +168,15 @@ Result<Sequence> DeadLetterWriter::append(PartitionKey twin_key, const Letter& l
         record_bytes(letter.key.size(), letter.value.size()) + letter.extensions.size();
     MORTAR_TRY(check_append(*twin, bytes));
     Record record;
-    record.timestamp_unix_ms = env_.clock.wall_unix_ms();
-    record.leader_epoch = term_.leader_epoch;
     record.kind = RecordKind::DEAD_LETTER;
     record.key = letter.key;
     record.value = letter.value;
     record.extensions = letter.extensions;
-    ByteVector marked;
-    admission_.mark_clock_step(*twin, record, marked);
-    const Result<Sequence> sequence = twin->append(record);
-    if (!sequence.ok()) return unavailable("the partition's log failed");
+    const Result<Appended> appended = appender_.append(*twin, record);
+    if (!appended.ok()) return unavailable("the partition's log failed");
     MORTAR_SOMETIMES(true, "dead letter: appended");
-    if (term_.pace != nullptr) term_.pace->on_appended(bytes);
-    return sequence;
+    appender_.pace(bytes);
+    return appended->sequence;
 }
 
 Result<void> DeadLetterWriter::wait_committed(Fiber& fiber, PartitionKey twin_key,
@@ -194,7 +190,7 @@ Result<void> DeadLetterWriter::wait_committed(Fiber& fiber, PartitionKey twin_ke
         if (woken.ok()) continue;
         if (!woken.is(ErrorCode::TIMED_OUT)) return woken;
         twin = MORTAR_TRY(find_served(twin_key));
-        if (term_.on_overdue) term_.on_overdue(*twin);
+        appender_.on_overdue(*twin);
         return unavailable("it was not confirmed in time");
     }
 }
@@ -213,8 +209,7 @@ Result<Partition*> DeadLetterWriter::find_served(PartitionKey key) const {
 Result<void> DeadLetterWriter::check_append(const Partition& twin, std::size_t bytes) const {
     const Result<void> room = admission_.check_room(twin, bytes);
     if (!room.ok()) return unavailable(room.error().detail);
-    if (!term_.check_append) return {};
-    const Result<void> allowed = term_.check_append(twin);
+    const Result<void> allowed = appender_.check(twin);
     return allowed.ok() ? allowed : unavailable(allowed.error().detail);
 }
 

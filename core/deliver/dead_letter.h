@@ -47,9 +47,9 @@ class DeadLetterWriter {
         LOOK_FOR_IT,  // any later one, and all after a restart or failover
     };
 
-    // term: that of the Publisher, whose admission judges letters too.
+    // appending: the options of the Publisher, whose admission judges letters too.
     DeadLetterWriter(Env& env, PartitionTable& partitions, MessageReader& messages,
-                     const Admission& admission, Publisher::Term term);
+                     const Admission& admission, Appender::Options appending);
     // This node leads no more: who is in write gets DLQ_UNAVAILABLE, and the next leader looks for the letter.
     void end_term() { is_ended_ = true; }
 
@@ -75,7 +75,7 @@ class DeadLetterWriter {
     PartitionTable& partitions_;
     MessageReader& messages_;
     const Admission& admission_;
-    Publisher::Term term_;
+    Appender appender_;
     std::shared_ptr<Quota> scans_;
     bool is_ended_ = false;
 };

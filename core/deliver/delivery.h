@@ -21,6 +21,7 @@
 #include "core/fiber/quota.h"
 #include "core/ledger/ledger.h"
 #include "core/meta/metadata_log.h"
+#include "core/partition/leader_term.h"
 #include "core/produce/publish.h"
 #include "core/wire/messages.h"
 #include "core/wire/outbox.h"
@@ -47,13 +48,9 @@ struct DeliveryOptions {
     // Below this size the ledger does not move to its next log.
     std::uint64_t ledger_bytes_min = LEDGER_BYTES_MIN;
     std::size_t unsettled_count_max = UNSETTLED_COUNT_MAX;  // a (group, partition)
-    // A damaged partition is made whole from them: what needs it may come again.
-    bool has_peers = false;
     // Of the term.
-    LeaderEpoch leader_epoch;
+    LeaderTerm term;
     std::function<Result<void>(Fiber&, MutationId)> wait_carried_out;  // as Ledger::Options
-    // Without a lease nothing is delivered: another leader may know better.
-    std::function<Result<void>()> check_lease;
     // Nothing can be settled in this term any more.
     std::function<void(const Error&)> on_ledger_failed;
     // An event was not committed in time.

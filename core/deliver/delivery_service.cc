@@ -9,23 +9,23 @@ namespace mortar {
 
 DeliveryService::DeliveryService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
                                  MessageReader& messages, const Admission& admission,
-                                 Publisher::Term term, DeliveryOptions options)
+                                 Appender::Options appending, DeliveryOptions options)
     : metadata_(metadata),
       options_(std::move(options)),
       fibers_(env.scheduler),
       store_(env, timers_, metadata, partitions, options_,
              [this](LedgerKey key) { mover_.enqueue(key); }),
       mover_(env, fibers_, store_,
-             DeadLetterWriter(env, partitions, messages, admission, std::move(term)),
+             DeadLetterWriter(env, partitions, messages, admission, std::move(appending)),
              options_.delivery_max_attempts),
       dispatcher_(env, timers_, fibers_, partitions, messages, store_, options_),
       coordinator_(
           {env, timers_, fibers_, metadata, partitions, store_, dispatcher_, options_.observer},
-          options_.has_peers, options_.delivery_lease, options_.group_members_max),
-      view_(env.clock, metadata, partitions, options_.has_peers),
+          options_.term.has_peers, options_.delivery_lease, options_.group_members_max),
+      view_(env.clock, metadata, partitions, options_.term),
       admin_(env.clock, metadata, store_, view_) {
     if (options_.observer != nullptr)
-        options_.observer->on_term_started(options_.leader_epoch, partitions);
+        options_.observer->on_term_started(options_.term.leader_epoch, partitions);
     fibers_.spawn("deliver.timers",
                   [this, &clock = env.clock](Fiber& fiber) { timers_.run(fiber, clock); });
     fibers_.spawn("deliver.load", [this](Fiber& fiber) { load(fiber); });

@@ -15,8 +15,8 @@ class DeliveryService final : public Delivery {
     // The ledger is read in the background, every group's state is built from it; a SUB waits for that.
     // admission and term: those of the Publisher; dead letters are appended like PUBs.
     DeliveryService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
-                    MessageReader& messages, const Admission& admission, Publisher::Term term,
-                    DeliveryOptions options);
+                    MessageReader& messages, const Admission& admission,
+                    Appender::Options appending, DeliveryOptions options);
 
     // For retention, which follows what the groups have settled.
     GroupStore& store() { return store_; }

@@ -157,7 +157,7 @@ bool Dispatcher::is_stalled(GroupId group_id) const {
     const auto starved = starved_since_.find(group_id);
     if (starved == starved_since_.end() || starved->second + STALL_TIME > env_.clock.now())
         return false;
-    if (options_.check_lease && !options_.check_lease().ok()) return false;
+    if (!options_.term.check_lease().ok()) return false;
     // Who asked may have left, or settled late.
     return std::ranges::any_of(subscribers_.at(group_id), [this](const auto& each) {
         return each.second->credit.has_count() && has_backlog(*each.second);

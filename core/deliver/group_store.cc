@@ -79,7 +79,7 @@ GroupStore::GroupStore(Env& env, TimerQueue& timers, MetadataLog& metadata,
 
 Ledger::Options GroupStore::ledger_options() {
     Ledger::Options ledger;
-    ledger.leader_epoch = options_.leader_epoch;
+    ledger.leader_epoch = options_.term.leader_epoch;
     ledger.bytes_min = options_.ledger_bytes_min;
     ledger.wait_carried_out = options_.wait_carried_out;
     ledger.on_failed = options_.on_ledger_failed;
@@ -109,7 +109,7 @@ Result<Ledger::Cursors> GroupStore::read_ledger(Fiber& fiber) {
     };
     std::string told;
     while (true) {
-        const Result<void> dropped = ledger_.drop_lost_logs(fiber, options_.has_peers);
+        const Result<void> dropped = ledger_.drop_lost_logs(fiber, options_.term.has_peers);
         Result<Ledger::Cursors> cursors =
             dropped.ok() ? ledger_.read(fiber, start_of) : dropped.error();
         if (stopping_) return make_error(ErrorCode::CANCELLED);

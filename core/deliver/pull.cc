@@ -94,7 +94,7 @@ Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
     if (partitions_.quarantined(1).empty() || env_.clock.now() < consumer.may_report_loss_at)
         return {};
     const auto is_lost = [this](const Partition* log) {
-        return log != nullptr && log->is_lost(options_.has_peers);
+        return log != nullptr && log->is_lost(options_.term.has_peers);
     };
     for (const auto& [index, held] : consumer.member->ownership().partitions()) {
         const PartitionKey key{consumer.group->topic_id(), index};
@@ -212,10 +212,7 @@ std::optional<Result<void>> Dispatcher::verdict(const PullRun& run) const {
                 return Result<void>();
         }
     }
-    if (options_.check_lease) {
-        Result<void> lease = options_.check_lease();
-        if (!lease.ok()) return lease;
-    }
+    if (Result<void> lease = options_.term.check_lease(); !lease.ok()) return lease;
     // The connection is being closed: what it asks for next it does not read.
     if (consumer.outbox().is_finished()) return Result<void>();
     const bool out_of_credit = !consumer.credit.has_count() || consumer.credit.free_bytes() == 0;
@@ -258,7 +255,7 @@ void Dispatcher::finish(const std::shared_ptr<PullRun>& run, const Result<void>&
 bool Dispatcher::may_send(const PullRun& run) const {
     const Subscriber& consumer = *run.consumer;
     return !consumer.member->ended() && !run.is_full && !consumer.outbox().is_finished() &&
-           (!options_.check_lease || options_.check_lease().ok());
+           options_.term.check_lease().ok();
 }
 
 // One look over all partitions that may have something, beginning with the one whose turn it is.
@@ -453,7 +450,7 @@ void Dispatcher::send_message(PullRun& run, GroupPartition& source, PartitionInd
     const std::uint32_t bytes = message_bytes(record);
     ++delivery_counter_;
     MORTAR_ASSERT(delivery_counter_ >> DELIVERY_COUNTER_BITS == 0);
-    const DeliveryId delivery_id(options_.leader_epoch.value << DELIVERY_COUNTER_BITS |
+    const DeliveryId delivery_id(options_.term.leader_epoch.value << DELIVERY_COUNTER_BITS |
                                  delivery_counter_);
     const DeliveryBook::Sent sent = source.deliver(record.sequence, delivery_id, bytes);
     consumer.credit.take(bytes);

@@ -9,6 +9,7 @@
 #include "core/produce/pace.h"
 #include "core/produce/publish.h"
 #include "core/read/message_reader.h"
+#include "core/read/topic_view.h"
 #include "core/retention/retention_service.h"
 #include "core/service/topic_admin.h"
 
@@ -18,6 +19,7 @@ namespace mortar {
 struct LeaderServices {
     Publisher& publisher;
     TopicAdmin& topics;
+    const TopicView& view;
     MessageReader& messages;
     RetentionService& retention;
 };

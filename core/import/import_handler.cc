@@ -62,8 +62,8 @@ Error not_validated() {
 
 ImportHandler::ImportHandler(Parts parts)
     : parts_(std::move(parts)),
-      view_(parts_.env.clock, parts_.metadata, parts_.partitions, parts_.has_peers),
-      reader_(parts_.env, view_, parts_.messages, parts_.check_lease),
+      view_(parts_.view),
+      reader_(parts_.env, view_, parts_.messages),
       mirrors_(parts_.env.clock, parts_.metadata, view_, parts_.topics, parts_.retention) {}
 
 Result<ByteVector> ImportHandler::serve(Fiber& fiber, Caller& caller,
@@ -91,7 +91,7 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
     MORTAR_TRY(check_topic_name(request.topic, false));
     MORTAR_TRY(caller.require(may_import(caller, request.topic), "import into", request.topic));
     const wire::MirrorState state = MORTAR_TRY(mirrors_.describe(fiber, request.topic));
-    MORTAR_TRY(parts_.check_lease());
+    MORTAR_TRY(view_.term().check_lease());
     return wire::encode_result(state);
 }
 
@@ -145,7 +145,7 @@ Result<std::uint64_t> ImportHandler::validate(Fiber& fiber, const wire::MirrorRa
     Yielder yielder([&](std::uint64_t) -> Result<void> {
         parts_.env.scheduler.yield_if_due(fiber);
         if (parts_.env.clock.now() >= deadline) return not_validated();
-        return parts_.check_lease();
+        return view_.term().check_lease();
     });
     return validate_range(yielder, codecs_, range);
 }

@@ -28,8 +28,7 @@ class ImportHandler {
         TopicAdmin& topics;
         RetentionService& retention;
         GroupDirectory& groups;
-        bool has_peers;
-        std::function<Result<void>()> check_lease;
+        const TopicView& view;
         std::function<Result<void>()> check_publish;
     };
     explicit ImportHandler(Parts parts);
@@ -59,7 +58,7 @@ class ImportHandler {
     Result<void> check_offset(const wire::MirrorOffset& offset);
 
     Parts parts_;
-    TopicView view_;
+    const TopicView& view_;
     TopicReader reader_;
     MirrorAdmin mirrors_;
     kafka::CodecPool codecs_;

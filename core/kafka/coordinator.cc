@@ -39,7 +39,8 @@ void expel_unauthorized(ConsumerGroup& group, const JoinGroupRequest& request, M
 Coordinator::Coordinator(const OffsetLog::Parts& parts, Options options)
     : env_(parts.env),
       metadata_(parts.metadata),
-      options_(std::move(options)),
+      term_(parts.view.term()),
+      options_(options),
       log_(parts, options_.compaction_bytes_min),
       topics_(metadata_, log_),
       holds_({metadata_, parts.view, log_, topics_, std::bind_front(&Coordinator::is_loaded, this),
@@ -74,7 +75,7 @@ Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
     if (opened.ok()) adopt_stored_groups();
     // The client's connection is being closed, so the code only has to end the request.
     if (!check_authorization(metadata_, fiber).ok()) return Code::COORDINATOR_NOT_AVAILABLE;
-    return code_of(opened.ok() ? options_.check_lease() : opened);
+    return code_of(opened.ok() ? term_.check_lease() : opened);
 }
 
 Result<void> Coordinator::load(Fiber& fiber) {
@@ -454,7 +455,7 @@ void Coordinator::on_due(Groups::iterator group) {
         group->second.group->on_deadline(env_.clock.now());
         after_change(group);
     } else if (!delete_if_abandoned(group)) {
-        if (options_.offsets_retention > Duration() && options_.check_lease().ok())
+        if (options_.offsets_retention > Duration() && term_.check_lease().ok())
             store_usage(group, env_.clock.now() - group->second.used_at);
         schedule(group);
     }
@@ -462,7 +463,7 @@ void Coordinator::on_due(Groups::iterator group) {
 
 bool Coordinator::delete_if_abandoned(Groups::iterator group) {
     const auto& [name, entry] = *group;
-    if (!log_.is_open() || !options_.check_lease().ok()) return false;
+    if (!log_.is_open() || !term_.check_lease().ok()) return false;
     if (!log_.transactions().unstable_offsets(name).empty()) return false;
     const bool has_offsets = has_live_offsets(name);
     if (has_offsets && env_.clock.now() < offsets_expiry(entry)) return false;
@@ -478,7 +479,7 @@ void Coordinator::keep_log(Fiber& fiber) {
     do {
         if (is_stopped_) return;
         // The other members may be joining under another leader.
-        if (!options_.check_lease().ok()) fail_waiting();
+        if (!term_.check_lease().ok()) fail_waiting();
         log_.repair(fiber);
         Result<void> done = load(fiber);
         if (done.ok() && !is_stopped_ && log_.needs_compaction()) done = log_.compact(fiber);

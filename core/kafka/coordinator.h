@@ -33,7 +33,6 @@ class Coordinator {
         // Of members with group.protocol=consumer.
         Duration session_timeout = {};
         Duration heartbeat_interval = {};
-        std::function<Result<void>()> check_lease = nullptr;
     };
     struct Entry {
         std::unique_ptr<GroupProtocol> group;
@@ -151,6 +150,7 @@ class Coordinator {
 
     Env& env_;
     const MetadataLog& metadata_;
+    const LeaderTerm& term_;
     Options options_;
     OffsetLog log_;
     GroupTopics topics_;

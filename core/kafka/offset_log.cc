@@ -114,7 +114,7 @@ void OffsetLog::repair(Fiber& fiber) {
     if (partition == nullptr || !partition->is_quarantined()) return;
     may_lack_records_ = is_open_;
     Env& env = parts_.env;
-    if (parts_.has_peers || partition->is_closed() || !partition->damaged_part() ||
+    if (parts_.view.term().has_peers || partition->is_closed() || !partition->damaged_part() ||
         env.clock.now() < next_salvage_at_)
         return;
     const Result<std::uint64_t> lost = salvage_offsets(fiber, env.disk, parts_.journal, *partition);

@@ -37,7 +37,6 @@ class OffsetLog {
         TopicReader& reader;
         PartitionTable& partitions;
         Journal& journal;
-        bool has_peers;
         std::uint64_t cluster_digest;
         LeaderEpoch forced_epoch = {};  // as in OffsetRewinder
     };

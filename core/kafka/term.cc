@@ -6,24 +6,29 @@ namespace {
 OffsetLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions& options) {
     const peer::ClusterId& id = node.promises.cluster_id();
     const std::uint64_t digest = load_be<std::uint64_t>(&id[0]) ^ load_be<std::uint64_t>(&id[8]);
-    return {node.env,       node.metadata,
-            node.keeper,    term.publisher,
-            term.retention, term.view,
-            term.reader,    node.partitions,
-            node.journal,   !node.replica.is_single(),
-            digest,         options.forced_epoch ? options.forced_epoch() : LeaderEpoch()};
+    return {node.env,
+            node.metadata,
+            node.keeper,
+            term.publisher,
+            term.retention,
+            term.view,
+            term.reader,
+            node.partitions,
+            node.journal,
+            digest,
+            options.forced_epoch ? options.forced_epoch() : LeaderEpoch()};
 }
 
 }  // namespace
 
 Term::Term(const NodeParts& node, const LeaderServices& services, const TermOptions& options,
            std::function<std::int64_t()> new_producer_id)
-    : leader_epoch(node.replica.status().leader_epoch),
+    : leader_epoch(services.view.term().leader_epoch),
       publisher(services.publisher),
       topics(services.topics),
       retention(services.retention),
-      view(node.env.clock, node.metadata, node.partitions, !node.replica.is_single()),
-      reader(node.env, view, services.messages, options.groups.check_lease),
+      view(services.view),
+      reader(node.env, view, services.messages),
       coordinator(log_parts(node, *this, options), options.groups),
       transactions(log_parts(node, *this, options), coordinator, options.transactions,
                    std::move(new_producer_id)) {}
@@ -35,11 +40,10 @@ Terms::Terms(const NodeParts& node, TermOptions options, bool has_listener)
       has_listener_(has_listener) {
     // No client can keep its group or its transactional id in use.
     if (!has_listener) options_.groups.offsets_retention = options_.transactions.id_expiration = {};
-    options_.groups.check_lease = [&gate = node.gate] { return gate.check_read(); };
 }
 
 Result<std::shared_ptr<Term>> Terms::enter() const {
-    MORTAR_TRY(options_.groups.check_lease());
+    MORTAR_TRY(node_.gate.check_read());
     if (node_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     return std::shared_ptr<Term>(node_.gate.hold_term(), term_.get());
 }

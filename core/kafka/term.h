@@ -43,7 +43,7 @@ struct Term {
     Publisher& publisher;
     TopicAdmin& topics;
     RetentionService& retention;
-    TopicView view;
+    const TopicView& view;
     TopicReader reader;
     Coordinator coordinator;
     TransactionCoordinator transactions;

@@ -24,11 +24,12 @@ Error window_error(const WindowVerdict& verdict) {
 
 }  // namespace
 
-Publisher::Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Term term)
+Publisher::Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
+                     Appender::Options options)
     : env_(env),
       partitions_(partitions),
-      term_(std::move(term)),
-      admission_(env, metadata, partitions, term_.has_peers),
+      admission_(env, metadata, partitions, options.term.has_peers),
+      appender_(env.clock, admission_, std::move(options)),
       turns_(env.clock, std::bind_front(&Publisher::find_room, this)) {
     partitions_.set_observer(this);
 }
@@ -79,7 +80,8 @@ Result<ByteVector> Publisher::admit(const Partition& partition,
                                 : ByteVector();
     if (request.is_tombstone) MORTAR_TRY(admission_.mark_tombstone(extensions));
     if (!request.kafka_fields.empty())
-        MORTAR_TRY(admission_.add_kafka_fields(partition, term_.leader_epoch, request, extensions));
+        MORTAR_TRY(admission_.add_kafka_fields(partition, appender_.term().leader_epoch, request,
+                                               extensions));
     MORTAR_TRY(
         admission_.check_room(partition, open_.plain_bytes() + request.plain_bytes(extensions)));
     return extensions;
@@ -87,7 +89,7 @@ Result<ByteVector> Publisher::admit(const Partition& partition,
 
 Result<void> Publisher::check_new_record(const Partition& partition,
                                          const WindowVerdict& verdict) const {
-    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
+    MORTAR_TRY(appender_.check(partition));
     if (verdict.kind != WindowVerdict::Kind::NEXT) return window_error(verdict);
     return {};
 }
@@ -101,25 +103,13 @@ void Publisher::append_alone(Partition& partition, const PublishRequest& request
     record.key = request.key;
     record.value = request.value;
     record.extensions = extensions;
-    const Result<Sequence> sequence = append_record(partition, record);
-    if (!sequence.ok()) return completion.complete(sequence.error());
+    const Result<Appended> appended = appender_.append(partition, record);
+    if (!appended.ok()) return completion.complete(appended.error());
     const std::uint32_t bytes = request.plain_bytes(extensions);
-    if (term_.pace != nullptr) term_.pace->on_appended(bytes);
+    appender_.pace(bytes);
     const MonoTime now = env_.clock.recent();
     backlog_pace_.on_published(now, bytes);
-    wait_for_commit(partition, {std::move(completion), *sequence, now, NEVER, bytes});
-}
-
-// Into the log's buffer and the window, in one step that nothing can come between.
-Result<Sequence> Publisher::append_record(Partition& partition, Record record) {
-    MORTAR_ASSERT(!partition.is_quarantined());
-    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
-    record.leader_epoch = term_.leader_epoch;
-    ByteVector marked;
-    admission_.mark_clock_step(partition, record, marked);
-    Result<Sequence> last = partition.append(record);
-    if (!last.ok()) return make_error(ErrorCode::QUORUM_LOST, "the partition's log failed: retry");
-    return last;
+    wait_for_commit(partition, {std::move(completion), appended->sequence, now, NEVER, bytes});
 }
 
 void Publisher::end_term() {
@@ -168,7 +158,7 @@ void Publisher::on_committed(Partition& partition) {
 PublishReceipt Publisher::receipt_of(const Partition& partition, Sequence sequence) const {
     const Sequence commit_seq = partition.commit_seq();
     MORTAR_ASSERT(sequence <= commit_seq);  // V3
-    return {sequence, commit_seq, term_.leader_epoch, term_.has_peers, false};
+    return {sequence, commit_seq, appender_.term().leader_epoch, appender_.term().has_peers, false};
 }
 
 void Publisher::on_log_failed(Partition& partition) {
@@ -200,7 +190,7 @@ void Publisher::fail_overdue(Fiber& fiber) {
             is_stalled_ = true;
             const Partition* partition = partitions_.find(key);
             MORTAR_ASSERT(partition != nullptr);
-            if (term_.on_overdue) term_.on_overdue(*partition);
+            appender_.on_overdue(*partition);
         }
         watch_lease(checked_at);
         turns_.on_room();
@@ -211,7 +201,7 @@ void Publisher::fail_overdue(Fiber& fiber) {
 void Publisher::watch_lease(MonoTime now) {
     // A few late heartbeats must not cause duplicates.
     constexpr Duration LEASE_GRACE = seconds(1);
-    const Result<void> lease = has_pending() ? term_.check_lease() : Result<void>();
+    const Result<void> lease = has_pending() ? appender_.term().check_lease() : Result<void>();
     lease_missing_since_ = lease.ok() ? NEVER : std::min(lease_missing_since_, now);
     if (lease_missing_since_ <= now - LEASE_GRACE) waiters_.fail_early(lease.error());
 }

@@ -21,6 +21,7 @@
 #include "core/partition/partition_table.h"
 #include "core/produce/admission.h"
 #include "core/produce/append_queue.h"
+#include "core/produce/appender.h"
 #include "core/produce/backlog_pace.h"
 #include "core/produce/commit_waiters.h"
 #include "core/produce/open_batches.h"
@@ -30,18 +31,8 @@ namespace mortar {
 
 class Publisher : public PartitionObserver {
   public:
-    struct Term {
-        LeaderEpoch leader_epoch;
-        bool has_peers = false;
-        std::function<void(const Partition&)> on_overdue;  // a PUB was not committed in time
-        ProducePace* pace = nullptr;  // outlives the term; none where nobody can be held back
-        // What is appended here can be expected to commit; absent: always.
-        std::function<Result<void>(const Partition&)> check_append;
-        std::function<Result<void>()> check_lease = [] { return Result<void>(); };
-        // While it holds, an append does not change the result of check_append.
-        std::function<bool()> is_writable = [] { return true; };
-    };
-    Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions, Term term);
+    Publisher(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
+              Appender::Options options);
     ~Publisher() override;
 
     // Fibers that end when cancelled.
@@ -85,10 +76,6 @@ class Publisher : public PartitionObserver {
     void on_removed(Partition& partition) override;
 
   private:
-    struct Appended {
-        Sequence sequence;
-        std::uint32_t bytes = 0;
-    };
     // Returns the message's extensions.
     Result<ByteVector> admit(const Partition& partition, const PublishRequest& request) const;
     Result<void> check_new_record(const Partition& partition, const WindowVerdict& verdict) const;
@@ -98,16 +85,9 @@ class Publisher : public PartitionObserver {
                       PublishCompletion&& completion);
     // Appends its messages, and leaves it empty.
     void seal(OpenBatch& batch);
-    // Sets its time and leader epoch.
-    Result<Sequence> append_record(Partition& partition, Record record);
     Result<Appended> append(Partition& partition, const BatchRequest& batch,
                             const BatchVerdict& verdict);
     Result<Appended> append(Partition& partition, const ImportedRange& range);
-    // record: the fields of the first message that do not depend on its contents.
-    static Result<Appended> append_whole(Partition& partition, Record record,
-                                         const EncodedBatch& batch);
-    static Result<Appended> append_each(Partition& partition, Record record,
-                                        std::span<const BatchMessage> messages);
     Result<Partition*> route_own(PartitionKey key);
     Result<Appended> append(Partition& partition, const Marker& marker);
     Result<Appended> append_chunk(Partition& partition, const Record& chunk);
@@ -127,8 +107,8 @@ class Publisher : public PartitionObserver {
 
     Env& env_;
     PartitionTable& partitions_;
-    Term term_;
     Admission admission_;
+    Appender appender_;
     BacklogPace backlog_pace_;
     CommitWaiters waiters_;
     OpenBatches open_;

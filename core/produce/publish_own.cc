@@ -26,34 +26,24 @@ void Publisher::publish(const ChunkRequest& request, PublishCompletion&& complet
 Result<Partition*> Publisher::route_own(PartitionKey key) {
     if (has_ended_)
         return make_error(ErrorCode::STALE_LEADER_EPOCH, "this node is no longer the leader");
-    MORTAR_TRY(term_.check_lease());
+    MORTAR_TRY(appender_.term().check_lease());
     return admission_.route_own(key);
 }
 
-Result<Publisher::Appended> Publisher::append(Partition& partition, const Marker& marker) {
-    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
-    Record record;
-    record.producer_id = marker.producer_id;
-    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
-    record.leader_epoch = term_.leader_epoch;
-    const ByteVector value = encode_marker(marker, term_.leader_epoch, record.timestamp_unix_ms);
-    return append_whole(partition, record, {value, 1, record.timestamp_unix_ms});
+Result<Appended> Publisher::append(Partition& partition, const Marker& marker) {
+    MORTAR_TRY(appender_.check(partition));
+    return appender_.append(partition, marker);
 }
 
-Result<Publisher::Appended> Publisher::append_chunk(Partition& partition, const Record& chunk) {
-    if (term_.check_append) MORTAR_TRY(term_.check_append(partition));
-    // It gets no mark for a step of the clock: nobody searches a companion by time, and its extensions may be full.
-    Record record = chunk;
-    record.timestamp_unix_ms = env_.clock.recent_wall_unix_ms();
-    record.leader_epoch = term_.leader_epoch;
-    const Sequence sequence = MORTAR_TRY(partition.append(record));
-    return Appended{sequence, static_cast<std::uint32_t>(record_bytes(record))};
+Result<Appended> Publisher::append_chunk(Partition& partition, const Record& chunk) {
+    MORTAR_TRY(appender_.check(partition));
+    return appender_.append_chunk(partition, chunk);
 }
 
 void Publisher::complete_own(const Partition& partition, const Result<Appended>& appended,
                              PublishCompletion&& completion) {
     if (!appended.ok()) return completion.complete(appended.error());
-    if (term_.pace != nullptr) term_.pace->on_appended(appended->bytes);
+    appender_.pace(appended->bytes);
     wait_for_commit(partition, {std::move(completion), appended->sequence, env_.clock.recent(),
                                 NEVER, appended->bytes});
 }

@@ -9,7 +9,7 @@ void Publisher::publish_together(const NoSuspension& /*proof*/,
                                  const std::function<void()>& publish_each) {
     MORTAR_ASSERT(!is_batching_);
     // A read-only leader takes one message for each log, so check_append must see each append.
-    is_batching_ = admission_.allows_batches() && term_.is_writable();
+    is_batching_ = admission_.allows_batches() && appender_.is_writable();
     publish_each();
     is_batching_ = false;
     for (OpenBatch& batch : open_.all())
@@ -21,15 +21,16 @@ void Publisher::add_to_batch(OpenBatch& batch, const PublishRequest& request, By
                              PublishCompletion&& completion) {
     const std::size_t added_bytes =
         open_.add(batch, request, std::move(extensions), std::move(completion));
-    if (term_.pace != nullptr) term_.pace->on_appended(added_bytes);
+    appender_.pace(added_bytes);
 }
 
 void Publisher::seal(OpenBatch& batch) {
     if (batch.messages.empty()) return;
-    const Result<Sequence> last = append_record(*batch.partition, batch.to_record(batch_writer_));
+    const Result<Appended> last =
+        appender_.append(*batch.partition, batch.to_record(batch_writer_));
     if (last.ok()) {
         // No other record has overtaken the batch.
-        MORTAR_ASSERT(*last == batch.waiters.back().sequence);
+        MORTAR_ASSERT(last->sequence == batch.waiters.back().sequence);
         const MonoTime now = env_.clock.recent();
         for (CommitWaiters::Waiter& waiter : batch.waiters)
             waiter.since = now;

@@ -62,17 +62,17 @@ AppendQueue::Room Publisher::find_room(std::uint64_t bytes_ahead, std::uint64_t 
     if (!waiters_.has_room_after(bytes_ahead)) return Room::WINDOW_FULL;
     if (admission_.has_memory_for(bytes_ahead + bytes)) return Room::FREE;
     // Without the lease it will be refused, and its client should look for another leader.
-    return term_.check_lease().ok() ? Room::MEMORY_FULL : Room::FREE;
+    return appender_.term().check_lease().ok() ? Room::MEMORY_FULL : Room::FREE;
 }
 
 // A partition that stays unable to commit while others can is refused at once, so that it does not block their connections.
 bool Publisher::is_held_by_stall(PartitionKey key) const {
-    if (has_ended_ || !term_.check_append) return false;
+    if (has_ended_) return false;
     const Partition* partition = partitions_.find(key);
     if (partition == nullptr || partition->commit_seq() >= partition->end().last ||
-        term_.check_append(*partition).ok())
+        appender_.check(*partition).ok())
         return false;
-    return (is_stalled_ || waiters_.has_waiters(key)) && term_.check_lease().ok();
+    return (is_stalled_ || waiters_.has_waiters(key)) && appender_.term().check_lease().ok();
 }
 
 }  // namespace mortar

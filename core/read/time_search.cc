@@ -152,7 +152,7 @@ Result<const EventTimeIndex::Stretch*> TimeSearch::find_stretch(Fiber& fiber, Se
 }
 
 Result<RecordBatch> TimeSearch::read_and_index(Fiber& fiber, Sequence from) {
-    MORTAR_TRY(reader_.check_lease());
+    MORTAR_TRY(reader_.view().term().check_lease());
     const ReadPosition position{key_.partition, from};
     RecordBatch batch = MORTAR_TRY(reader_.read_records(
         fiber, key_.topic_id, position, sequence_distance(from, end_), TIME_SCAN_BYTES));

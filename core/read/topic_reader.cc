@@ -188,7 +188,7 @@ Result<std::vector<ReadPosition>> TopicReader::read(Fiber& fiber, const ReadRequ
         if (has_moved || env_.clock.now() >= deadline) return positions;
         MORTAR_TRY(env_.scheduler.sleep_until(
             fiber, std::min(deadline, deadline_after(env_.clock, READ_POLL_INTERVAL))));
-        MORTAR_TRY(check_lease_());
+        MORTAR_TRY(view_.term().check_lease());
     }
 }
 
@@ -263,7 +263,7 @@ Error TopicReader::unreadable(TopicId topic_id, const ReadPosition& from) const 
     if (!range.ok()) return range.error();
     const PartitionKey key{topic_id, from.partition};
     const Partition* companion = messages_.stored().companion_at(key, from.sequence);
-    if (companion != nullptr && companion->is_lost(view_.has_peers()))
+    if (companion != nullptr && companion->is_lost(view_.term().has_peers))
         return offline_error(key, *companion);
     return make_error(ErrorCode::QUORUM_LOST,
                       "partition " + log_name(key) + " cannot be read at present: retry");

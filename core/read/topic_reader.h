@@ -1,6 +1,6 @@
 // TopicReader finds and reads a topic's messages without a group, for any protocol. It changes nothing.
 // `locate` and `read` see only committed transactions, so their partitions end at the stable position.
-// Errors:   those of TopicView and of check_lease; QUORUM_LOST if the disk cannot be read; OVERSIZED_MESSAGE and
+// Errors:   those of TopicView and of the lease check; QUORUM_LOST if the disk cannot be read; OVERSIZED_MESSAGE and
 //           INTERNAL as in MessageReader; UPGRADE_REQUIRED at a gap that the client cannot pass.
 // Suspends: all.
 #pragma once
@@ -66,9 +66,8 @@ class MessageSink {
 
 class TopicReader {
   public:
-    TopicReader(Env& env, const TopicView& view, MessageReader& messages,
-                std::function<Result<void>()> check_lease)
-        : env_(env), view_(view), messages_(messages), check_lease_(std::move(check_lease)) {}
+    TopicReader(Env& env, const TopicView& view, MessageReader& messages)
+        : env_(env), view_(view), messages_(messages) {}
 
     Result<std::vector<ReadLocation>> locate(Fiber& fiber, const LocateRequest& request);
     // Adds messages from each position in turn, until the result is full. Returns where each position continues, in the order of
@@ -91,7 +90,6 @@ class TopicReader {
 
     const TopicView& view() const { return view_; }
     MessageReader& messages() { return messages_; }
-    Result<void> check_lease() const { return check_lease_(); }
 
   private:
     Result<Sequence> resolve(Fiber& fiber, PartitionKey key, const LocateRequest& request);
@@ -106,7 +104,6 @@ class TopicReader {
     Env& env_;
     const TopicView& view_;
     MessageReader& messages_;
-    std::function<Result<void>()> check_lease_;
 };
 
 }  // namespace mortar

@@ -23,7 +23,7 @@ Result<TopicView::Range> TopicView::range_of(PartitionKey key) const {
     }
     Partition* partition = partitions_.find(key);
     if (partition != nullptr && partition->is_offline()) return offline_error(key, *partition);
-    if (partition != nullptr && partition->is_quarantined() && !has_peers_)
+    if (partition != nullptr && partition->is_quarantined() && !term_.has_peers)
         return make_error(ErrorCode::DIVERGENT_COMMITTED,
                           "partition " + log_name(key) + " is corrupt");
     if (partition == nullptr || partition->is_quarantined() || partition->is_closed()) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/meta/metadata_log.h"
+#include "core/partition/leader_term.h"
 #include "core/partition/partition_table.h"
 
 namespace mortar {
@@ -29,11 +30,11 @@ class TopicView {
     };
 
     TopicView(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
-              bool has_peers)
-        : clock_(clock), metadata_(metadata), partitions_(partitions), has_peers_(has_peers) {}
+              LeaderTerm term)
+        : clock_(clock), metadata_(metadata), partitions_(partitions), term_(std::move(term)) {}
 
     bool may_have_gaps() const { return metadata_.catalog().features().stored_batches; }
-    bool has_peers() const { return has_peers_; }
+    const LeaderTerm& term() const { return term_; }
     Result<const Topic*> find(TopicId topic_id) const;
     Result<Range> range_of(PartitionKey key) const;
     // The position must be a message of the range, or follow its last one.
@@ -69,7 +70,7 @@ class TopicView {
     const Clock& clock_;
     const MetadataLog& metadata_;
     PartitionTable& partitions_;
-    bool has_peers_;
+    LeaderTerm term_;
 };
 
 template <class Position>

@@ -74,7 +74,8 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
     if (!replica_->is_single())
         fibers_.spawn("produce.pace", [this](Fiber& own) { pace_producers(own); });
     if (term_listener_ != nullptr)
-        term_listener_->on_term_started({*publisher_, *topics_, *messages_, *retention_}, fibers_);
+        term_listener_->on_term_started({*publisher_, *topics_, *view_, *messages_, *retention_},
+                                        fibers_);
     ++door_count_;
     door_ = std::shared_ptr<void>(this, [this](void*) {
         --door_count_;
@@ -86,41 +87,37 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
 void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
     messages_ =
         std::make_unique<MessageReader>(env_, metadata_, partitions_, options_.message_cache_bytes);
+    const LeaderTerm term{leader_epoch, !replica_->is_single(),
+                          [this] { return replica_->check_lease(); }};
+    view_ = std::make_unique<TopicView>(env_.clock, metadata_, partitions_, term);
     DeliveryOptions delivery = options_.delivery;
-    delivery.leader_epoch = leader_epoch;
+    delivery.term = term;
     delivery.wait_carried_out = [this](Fiber& own, MutationId mutation_id) {
         return keeper_.wait_done(own, mutation_id);
     };
-    delivery.has_peers = !replica_->is_single();
-    delivery.check_lease = [this] { return replica_->check_lease(); };
     delivery.on_ledger_failed = [this](const Error& error) {
         replica_->leave_office("the delivery ledger failed: " + error.to_string());
     };
     delivery.on_overdue = [this](const ReplicatedLog& log) { replica_->on_quorum_timeout(log); };
-    Publisher::Term term;
-    term.leader_epoch = leader_epoch;
-    term.has_peers = !replica_->is_single();
-    term.check_append = [this](const Partition& log) {
+    Appender::Options appending{term};
+    appending.check_append = [this](const Partition& log) {
         return options_.is_disk_exhausted() ? disk_exhausted() : replica_->check_append(log);
     };
-    term.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
-    term.check_lease = delivery.check_lease;
-    term.is_writable = [this] { return replica_->is_writable(); };
-    term.pace = pace_.get();
-    publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, term);
+    appending.on_overdue = [this](const Partition& log) { replica_->on_quorum_timeout(log); };
+    appending.is_writable = [this] { return replica_->is_writable(); };
+    appending.pace = pace_.get();
+    publisher_ = std::make_unique<Publisher>(env_, metadata_, partitions_, appending);
     publisher_->set_followers_full(are_followers_full_);
     compactor_ = std::make_unique<Compactor>(
         CompactionParts{env_, metadata_, partitions_, *publisher_, *pace_, messages_->stored(),
-                        TopicView(env_.clock, metadata_, partitions_, term.has_peers),
-                        term.is_writable, options_.compaction},
+                        *view_, appending.is_writable, options_.compaction},
         fibers_);
     delivery.backlog_pace = &publisher_->backlog_pace();
     delivery.on_loaded = [this](Group& fibers) { retention_->start(fibers); };
-    backups_ = std::make_unique<BackupSource>(
-        env_, metadata_, partitions_, *messages_, publisher_->backlog_pace(),
-        BackupSource::Options{leader_epoch, delivery.has_peers, delivery.check_lease});
+    backups_ = std::make_unique<BackupSource>(env_, metadata_, partitions_, *messages_,
+                                              publisher_->backlog_pace(), term);
     delivery_ = std::make_unique<DeliveryService>(env_, metadata_, partitions_, *messages_,
-                                                  publisher_->admission(), std::move(term),
+                                                  publisher_->admission(), std::move(appending),
                                                   std::move(delivery));
     retention_ = std::make_unique<RetentionService>(
         env_, metadata_, partitions_, delivery_->store(), *backups_, options_.retention_interval);
@@ -138,17 +135,15 @@ void LeaderOffice::build_handlers() {
             std::bind_front(&LeaderOffice::prepare_format, this));
         declare_->set_manager(manage_.get());
     }
-    queries_ = std::make_unique<QueryHandler>(
-        env_, metadata_, partitions_, *messages_, *delivery_, *retention_, !replica_->is_single(),
-        [this] { return check(wire::Op::READ); },
-        std::bind_front(&LeaderOffice::progress_of, this));
+    queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *messages_, *delivery_,
+                                              *retention_, *view_,
+                                              std::bind_front(&LeaderOffice::progress_of, this));
     groups_.set_provider(
         GroupKind::NATIVE,
         std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
-    imports_ = std::make_unique<ImportHandler>(
-        ImportHandler::Parts{env_, metadata_, partitions_, *publisher_, *pace_, *messages_,
-                             *topics_, *retention_, groups_, !replica_->is_single(),
-                             [this] { return check_read(); }, [this] { return check_publish(); }});
+    imports_ = std::make_unique<ImportHandler>(ImportHandler::Parts{
+        env_, metadata_, partitions_, *publisher_, *pace_, *messages_, *topics_, *retention_,
+        groups_, *view_, [this] { return check_publish(); }});
     serving_ = std::make_unique<Serving>(Serving{*delivery_, *publisher_, *topics_, *declare_,
                                                  queries_.get(), &metadata_, backups_.get(),
                                                  &groups_, messages_.get(), imports_.get()});
@@ -210,6 +205,7 @@ void LeaderOffice::close_office(Fiber& fiber) {
     backups_.reset();
     publisher_.reset();
     delivery_.reset();
+    view_.reset();
     messages_.reset();
 }
 

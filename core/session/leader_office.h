@@ -84,6 +84,7 @@ class LeaderOffice final : public Office, public Gate {
     bool are_followers_full_ = false;
     std::unique_ptr<ProducePace> pace_;
     std::unique_ptr<MessageReader> messages_;
+    std::unique_ptr<TopicView> view_;
     std::unique_ptr<DeliveryService> delivery_;
     std::unique_ptr<Publisher> publisher_;
     std::unique_ptr<BackupSource> backups_;

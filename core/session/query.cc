@@ -52,14 +52,13 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                            MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                           bool has_peers, std::function<Result<void>()> check_lease,
-                           ReportProgress report_progress)
+                           const TopicView& view, ReportProgress report_progress)
     : metadata_(metadata),
       partitions_(partitions),
       delivery_(delivery),
       retention_(retention),
-      view_(env.clock, metadata, partitions, has_peers),
-      reader_(env, view_, messages, std::move(check_lease)),
+      view_(view),
+      reader_(env, view_, messages),
       report_progress_(std::move(report_progress)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,

@@ -26,8 +26,7 @@ class QueryHandler {
 
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                  MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                 bool has_peers, std::function<Result<void>()> check_lease,
-                 ReportProgress report_progress);
+                 const TopicView& view, ReportProgress report_progress);
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
@@ -45,7 +44,7 @@ class QueryHandler {
     PartitionTable& partitions_;
     Delivery& delivery_;
     RetentionService& retention_;
-    TopicView view_;
+    const TopicView& view_;
     TopicReader reader_;
     ReportProgress report_progress_;
 };

@@ -75,15 +75,15 @@ struct LetterWorld : FakeWorld {
     }
     ~LetterWorld() { scheduler.kill_all(); }
 
-    Publisher::Term term() {
-        Publisher::Term term;
-        term.leader_epoch = LeaderEpoch(9);
-        term.check_append = [this](const Partition&) -> Result<void> {
+    Appender::Options appending() {
+        Appender::Options made;
+        made.term.leader_epoch = LeaderEpoch(9);
+        made.check_append = [this](const Partition&) -> Result<void> {
             if (append_error) return make_error(*append_error, "no majority");
             return {};
         };
-        term.on_overdue = [this](const Partition& late) { overdue.push_back(late.key()); };
-        return term;
+        made.on_overdue = [this](const Partition& late) { overdue.push_back(late.key()); };
+        return made;
     }
     testing::FakeLog& log(const std::string& folder) { return *logs.logs.at(folder); }
     Sequence publish(std::string_view value, RecordKind kind = RecordKind::CLIENT) {
@@ -123,7 +123,7 @@ struct LetterWorld : FakeWorld {
     std::vector<PartitionKey> overdue;      // what the term was told
     std::uint64_t producer_seq = 0;
     MessageReader messages{env, metadata, table};
-    DeadLetterWriter writer{env, table, messages, admission, term()};
+    DeadLetterWriter writer{env, table, messages, admission, appending()};
 };
 
 bool is_fate(const LetterWorld::Answer& answer, Fate fate) {
@@ -392,10 +392,10 @@ class CrashWorld {
                 ASSERT_TRUE(table_->open_topic(fiber, topic).ok());
         });
         admission_.emplace(env_, metadata_, *table_, false);
-        Publisher::Term term;
-        term.leader_epoch = LeaderEpoch(life_);
+        Appender::Options made;
+        made.term.leader_epoch = LeaderEpoch(life_);
         writer_.emplace(env_, *table_, messages_.emplace(env_, metadata_, *table_), *admission_,
-                        std::move(term));
+                        std::move(made));
     }
     void stop() {
         if (node_.alive()) node_.kill();

@@ -268,16 +268,16 @@ class DeliveryBench : public LoneStore {
     void begin_term() {
         ledger_failure.reset();
         admission_ = std::make_unique<Admission>(env(), metadata(), table(), false);
-        options.leader_epoch = leader_epoch();
-        Publisher::Term term;
-        term.leader_epoch = leader_epoch();
-        term.check_append = [this](const Partition& log) -> Result<void> {
+        options.term.leader_epoch = leader_epoch();
+        Appender::Options made;
+        made.term.leader_epoch = leader_epoch();
+        made.check_append = [this](const Partition& log) -> Result<void> {
             if (!refuses_append || !refuses_append(log.key())) return {};
             return make_error(ErrorCode::QUORUM_LOST, "no majority");
         };
         messages_ = std::make_unique<MessageReader>(env(), metadata(), table());
         delivery_ = std::make_unique<DeliveryService>(env(), metadata(), table(), *messages_,
-                                                      *admission_, std::move(term), options);
+                                                      *admission_, std::move(made), options);
         keeper().set_delivery(delivery_.get());
         // A damaged ledger is not read, however long one waits.
         for (int i = 0; i < 100 && !delivery_->is_loaded(); ++i)

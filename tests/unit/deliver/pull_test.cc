@@ -356,7 +356,7 @@ TEST(Contract, C5_a_partition_that_becomes_ready_during_a_pull_displaces_no_othe
 TEST(Contract, D1_without_a_lease_nothing_is_delivered) {
     DeliveryBench bench;
     bool has_lease = true;
-    bench.options.check_lease = [&has_lease]() -> Result<void> {
+    bench.options.term.check_lease = [&has_lease]() -> Result<void> {
         if (has_lease) return {};
         return make_error(ErrorCode::LEASE_EXPIRED);
     };
@@ -520,7 +520,7 @@ TEST(Delivery, a_message_names_the_pub_that_it_came_with) {
 TEST(Delivery, is_stalled_when_who_asks_and_has_credit_gets_nothing_for_ten_seconds) {
     bool has_lease = true;
     DeliveryBench bench;
-    bench.options.check_lease = [&has_lease]() -> Result<void> {
+    bench.options.term.check_lease = [&has_lease]() -> Result<void> {
         if (has_lease) return {};
         return make_error(ErrorCode::LEASE_EXPIRED);
     };

@@ -67,7 +67,7 @@ TEST(Contract, G2_latest_of_a_damaged_partition_is_refused) {
         bench.run_for(seconds(1));
         ASSERT_TRUE(bench.disk().flip_bit("topics/1/0/00000000000000000001.seg",
                                           SEGMENT_HEAD_BYTES + RECORD_FIXED_BYTES, 3));
-        bench.options.has_peers = has_peers;
+        bench.options.term.has_peers = has_peers;
         bench.kill();
         ASSERT_TRUE(bench.table().find({TOPIC, PartitionIndex(0)})->is_quarantined());
         Link& link = bench.connect();

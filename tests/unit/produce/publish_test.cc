@@ -33,15 +33,15 @@ struct PublishWorld : FakeWorld {
     }
     ~PublishWorld() { scheduler.kill_all(); }
 
-    Publisher::Term term() {
-        Publisher::Term term;
-        term.leader_epoch = LeaderEpoch(9);
-        term.check_append = [this](const Partition&) -> Result<void> {
+    Appender::Options appending() {
+        Appender::Options made;
+        made.term.leader_epoch = LeaderEpoch(9);
+        made.check_append = [this](const Partition&) -> Result<void> {
             if (append_error) return make_error(*append_error);
             return {};
         };
-        term.on_overdue = [this](const Partition& late) { overdue.push_back(late.key()); };
-        return term;
+        made.on_overdue = [this](const Partition& late) { overdue.push_back(late.key()); };
+        return made;
     }
     void reconnect() {
         outbox = std::make_unique<Outbox>();
@@ -84,7 +84,7 @@ struct PublishWorld : FakeWorld {
     SoleNode sole_node;
     std::optional<ErrorCode> append_error;  // what the term says of every log
     std::vector<PartitionKey> overdue;      // what the term was told
-    Publisher publisher{env, metadata, table, term()};
+    Publisher publisher{env, metadata, table, appending()};
     std::unique_ptr<Outbox> outbox;
     std::shared_ptr<ReplyQueue> queue;
 };

@@ -34,9 +34,9 @@ struct World : testing::FakeWorld {
     }
     ~World() { scheduler.kill_all(); }
 
-    Publisher::Term term() {
-        Publisher::Term made;
-        made.leader_epoch = LeaderEpoch(1);
+    Appender::Options appending() {
+        Appender::Options made;
+        made.term.leader_epoch = LeaderEpoch(1);
         made.is_writable = [this] { return !is_read_only; };
         made.check_append = [this](const Partition& partition) -> Result<void> {
             if (!is_read_only || partition.commit_seq() == partition.end().last) return {};
@@ -102,7 +102,7 @@ struct World : testing::FakeWorld {
     SoleNode sole_node;
     bool is_read_only = false;
     Texts outcomes;
-    Publisher publisher{env, metadata, table, term()};
+    Publisher publisher{env, metadata, table, appending()};
 };
 
 TEST(PublishTogether, makes_one_record_for_each_of_interleaved_partitions) {

@@ -178,13 +178,13 @@ class ReadWorld : public ::testing::Test {
     SoleNode sole_node;
     PartitionTable table{env, block_options()};
     MessageReader messages{env, metadata, table};
-    TopicView view{env.clock, metadata, table, false};
     // A search by time checks the lease once for each step that it scans.
     std::uint64_t lease_check_count = 0;
-    TopicReader reader{env, view, messages, [this] {
-                           ++lease_check_count;
-                           return Result<void>();
-                       }};
+    TopicView view{env.clock, metadata, table, {.check_lease = [this] {
+                       ++lease_check_count;
+                       return Result<void>();
+                   }}};
+    TopicReader reader{env, view, messages};
     Fiber* fiber = nullptr;
     LeaderEpoch leader_epoch{1};
     std::uint64_t now_unix_ms = 1000;

@@ -258,7 +258,7 @@ class SessionTest : public ::testing::Test {
                          }};
     SoleNode sole_node;
     ProducePace pace{broker.clock()};
-    Publisher publisher{env, metadata, table, {LeaderEpoch(9), false, {}, &pace, {}}};
+    Publisher publisher{env, metadata, table, {.term = {LeaderEpoch(9)}, .pace = &pace}};
     FakeDelivery delivery;
     TopicKeeper keeper{env, metadata, table};
     TopicAdmin topic_admin{metadata, table, keeper, nullptr, 4};

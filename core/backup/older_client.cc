@@ -4,7 +4,7 @@
 
 #include "core/batch/extensions.h"
 #include "core/log/record.h"
-#include "core/meta/kafka_group_record.h"
+#include "core/meta/kafka_offset_records.h"
 
 namespace mortar::backup {
 namespace {
@@ -13,17 +13,10 @@ constexpr std::uint16_t OLDER_FORMAT = 3;
 constexpr std::uint64_t BACKUP_ID_TAG = 0x4D4D51;
 // Not UTF-8, so no client's group has this name.
 constexpr std::string_view NO_GROUP = "\xff transaction";
-// Of a transaction's record, between its id and its partitions.
-constexpr std::size_t TRANSACTION_STATE_BYTES = 58;
 
 ByteVector group_record_of(GroupRecord type, std::string_view group, ByteSpan fields = {}) {
-    ByteVector value;
-    ByteWriter writer(value);
-    writer.u8(GROUP_RECORD_VERSION);
-    writer.u8(static_cast<std::uint8_t>(type));
-    writer.u16(static_cast<std::uint16_t>(group.size()));
-    writer.bytes(as_byte_span(group));
-    writer.bytes(fields);
+    ByteVector value = kafka::start_record(type, group);
+    ByteWriter(value).bytes(fields);
     return value;
 }
 
@@ -31,10 +24,8 @@ ByteVector group_record_of(GroupRecord type, std::string_view group, ByteSpan fi
 const Topic* skip_offsets(ByteReader& reader, std::uint32_t count, const Catalog& catalog) {
     const Topic* found = nullptr;
     for (; count > 0 && !reader.failed(); --count) {
-        const Topic* topic = catalog.find_topic(reader.id<TopicId>());
-        reader.bytes(2 + 8 + 4);     // partition, offset and leader epoch
-        reader.bytes(reader.u16());  // metadata
-        const auto created_by = reader.id<MutationId>();
+        const Topic* topic = catalog.find_topic(kafka::take_key(reader).topic_id);
+        const MutationId created_by = kafka::take_offset(reader, -1).topic_created_by;
         if (topic != nullptr && topic->created_by == created_by) found = topic;
     }
     return found;
@@ -45,14 +36,11 @@ Result<ByteVector> stand_in_for_transaction(GroupRecord type, ByteReader reader,
                                             const Catalog& catalog) {
     ByteVector value = group_record_of(GroupRecord::GROUP_DELETED, NO_GROUP);
     if (type != GroupRecord::TRANSACTION_COMMIT) return value;
-    reader.bytes(TRANSACTION_STATE_BYTES);
-    for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
-        reader.id<TopicId>();
-        reader.bytes(2 + 8);  // partition and last sequence
-    }
+    kafka::take_transaction(reader);
+    kafka::take_partitions(reader);
     bool has_offsets = false;
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
-        const std::string_view group = as_string_view(reader.bytes(reader.u16()));
+        const std::string_view group = kafka::take_text(reader);
         const std::uint32_t count = reader.u32();
         const ByteSpan offsets = ByteReader(reader).rest();
         const Topic* topic = skip_offsets(reader, count, catalog);

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "core/kafka/offset_records.h"
+#include "core/meta/kafka_offset_records.h"
 
 namespace mortar::kafka {
 namespace {

@@ -7,19 +7,10 @@
 #include <vector>
 
 #include "core/meta/catalog.h"
+#include "core/meta/kafka_offset_records.h"
 
 namespace mortar::kafka {
 
-struct CommittedOffset {
-    std::int64_t offset = -1;
-    std::int32_t leader_epoch = -1;
-    std::string metadata = {};
-    MutationId topic_created_by = {};  // tells the topic from a later one with its id
-    std::int64_t lowest_offset = -1;   // from which the group has read; negative if unknown
-    bool operator==(const CommittedOffset&) const = default;
-};
-using Offsets = std::map<PartitionKey, CommittedOffset>;
-using GroupOffsets = std::map<std::string, Offsets, std::less<>>;
 // Null once the topic is deleted, which ends its offsets.
 const Topic* topic_of(const Offsets::value_type& offset, const Catalog& catalog);
 

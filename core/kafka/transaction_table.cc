@@ -1,6 +1,6 @@
 #include "core/kafka/transaction_table.h"
 
-#include "core/kafka/offset_records.h"
+#include "core/meta/kafka_offset_records.h"
 
 namespace mortar::kafka {
 namespace {
@@ -8,24 +8,9 @@ namespace {
 constexpr std::size_t TRANSACTION_MEMORY_BYTES = 768;
 constexpr std::size_t PARTICIPANT_MEMORY_BYTES = 128;
 
-void put_producer(ByteWriter& writer, Producer producer) {
-    writer.u64(static_cast<std::uint64_t>(producer.id));
-    writer.u16(static_cast<std::uint16_t>(producer.producer_epoch));
-}
-
-Producer take_producer(ByteReader& reader) {
-    return {static_cast<std::int64_t>(reader.u64()), static_cast<std::int16_t>(reader.u16())};
-}
-
 void put_participants(ByteVector& record, std::uint64_t age_ms, const Participants& participants) {
     ByteWriter writer(record);
-    writer.u64(age_ms);
-    writer.u32(static_cast<std::uint32_t>(participants.partitions.size()));
-    for (const auto& [key, last] : participants.partitions) {
-        writer.id(key.topic_id);
-        writer.id(key.partition);
-        writer.id(last);
-    }
+    put_partitions(writer, age_ms, participants.partitions);
     writer.u32(static_cast<std::uint32_t>(participants.groups.size()));
     for (const auto& [group, offsets] : participants.groups) {
         put_text(writer, group);
@@ -37,11 +22,10 @@ void put_participants(ByteVector& record, std::uint64_t age_ms, const Participan
 }
 
 void take_participants(ByteReader& reader, Transaction& transaction) {
-    transaction.age_ms = reader.u64();
-    for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
-        const PartitionKey key = take_key(reader);
-        transaction.participants.partitions[key] = reader.id<Sequence>();
-    }
+    const TransactionPartitionFields fields = take_partitions(reader);
+    transaction.age_ms = fields.age_ms;
+    for (const auto& [key, last] : fields.partitions)
+        transaction.participants.partitions[key] = last;
     for (std::uint32_t left = reader.u32(); left > 0 && !reader.failed(); --left) {
         Offsets& offsets = transaction.participants.groups[std::string(take_text(reader))];
         for (std::uint32_t count = reader.u32(); count > 0 && !reader.failed(); --count) {
@@ -94,27 +78,26 @@ ByteVector TransactionTable::commit_record(std::string_view id,
 
 void TransactionTable::put_state(ByteVector& record, const Transaction& transaction) const {
     ByteWriter writer(record);
-    put_producer(writer, transaction.producer);
-    put_producer(writer, transaction.previous);
-    writer.u8(static_cast<std::uint8_t>(transaction.state));
-    writer.u8(static_cast<std::uint8_t>(transaction.bump));
-    writer.u32(static_cast<std::uint32_t>(transaction.timeout_ms));
-    writer.u64(static_cast<std::uint64_t>(transaction.started_unix_ms));
-    writer.u64(transaction.token_id);
-    writer.u64(transaction.is_in_doubt ? ~cluster_digest_ : cluster_digest_);
+    put_transaction(writer, {transaction.producer.id, transaction.producer.producer_epoch,
+                             transaction.previous.id, transaction.previous.producer_epoch,
+                             static_cast<std::uint8_t>(transaction.state),
+                             static_cast<std::uint8_t>(transaction.bump), transaction.timeout_ms,
+                             transaction.started_unix_ms, transaction.token_id,
+                             transaction.is_in_doubt ? ~cluster_digest_ : cluster_digest_});
     put_participants(record, transaction.age_ms, transaction.participants);
 }
 
 std::optional<Transaction> TransactionTable::take_state(ByteReader& reader) const {
     Transaction transaction;
-    transaction.producer = take_producer(reader);
-    transaction.previous = take_producer(reader);
-    transaction.state = Transaction::State{reader.u8()};
-    transaction.bump = Transaction::Bump{reader.u8()};
-    transaction.timeout_ms = static_cast<std::int32_t>(reader.u32());
-    transaction.started_unix_ms = static_cast<std::int64_t>(reader.u64());
-    transaction.token_id = reader.u64();
-    transaction.is_in_doubt = reader.u64() != cluster_digest_;
+    const TransactionFields fields = take_transaction(reader);
+    transaction.producer = {fields.producer_id, fields.producer_epoch};
+    transaction.previous = {fields.previous_id, fields.previous_epoch};
+    transaction.state = Transaction::State{fields.state};
+    transaction.bump = Transaction::Bump{fields.bump};
+    transaction.timeout_ms = fields.timeout_ms;
+    transaction.started_unix_ms = fields.started_unix_ms;
+    transaction.token_id = fields.token_id;
+    transaction.is_in_doubt = fields.cluster_digest != cluster_digest_;
     take_participants(reader, transaction);
     if (!reader.finished() || transaction.state > Transaction::State::ABORTED ||
         transaction.bump > Transaction::Bump::REPLACED)

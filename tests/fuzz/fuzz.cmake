@@ -7,7 +7,7 @@ set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefi
 file(GLOB BATCH_SOURCES CONFIGURE_DEPENDS core/batch/*.cc)
 add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/kafka/apis.cc core/kafka/consumer_payload.cc
   core/kafka/fields.cc core/kafka/group_table.cc core/kafka/membership.cc core/kafka/message_codec.cc
-  core/kafka/modern_membership.cc core/kafka/offset_records.cc core/kafka/requests.cc core/kafka/scram.cc
+  core/kafka/modern_membership.cc core/meta/kafka_offset_records.cc core/kafka/requests.cc core/kafka/scram.cc
   core/kafka/topic_names.cc core/kafka/unpacked_batch.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/abort_list.cc
   core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
   core/partition/transaction_index.cc core/produce/publish_request.cc core/replica/replicated_log.cc core/replica/stamp_file.cc)

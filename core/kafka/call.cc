@@ -147,7 +147,7 @@ FoundTopic Call::find_topic(const Result<std::shared_ptr<Term>>& term, const Uui
     return term.ok() ? find_topic(id, right) : FoundTopic{partition_code(term.error())};
 }
 
-Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {
+Call::OpenedGroup Call::open_coordinator(CoordinatorLog::Use use) const {
     const Result<std::shared_ptr<Term>> term = node.terms.enter();
     if (!term.ok()) return {coordinator_code(term.error())};
     Coordinator& coordinator = (*term)->coordinator;
@@ -156,7 +156,7 @@ Call::OpenedGroup Call::open_coordinator(OffsetLog::Use use) const {
     return {code, {*term, &coordinator}};
 }
 
-Call::OpenedGroup Call::open_group(std::string_view group, Right right, OffsetLog::Use use,
+Call::OpenedGroup Call::open_group(std::string_view group, Right right, CoordinatorLog::Use use,
                                    std::string_view member_id) const {
     if (!access.require(claim_right(right, ResourceKind::GROUP, group), "use group", group).ok())
         return {Code::GROUP_AUTHORIZATION_FAILED};

@@ -104,10 +104,10 @@ struct Call {
         Code code = Code::NONE;
         std::shared_ptr<Coordinator> coordinator = nullptr;  // null unless code is NONE
     };
-    OpenedGroup open_coordinator(OffsetLog::Use use) const;
+    OpenedGroup open_coordinator(CoordinatorLog::Use use) const;
     // member_id: the caller, who stops being a member if the group has gained a topic that it may not use.
     OpenedGroup open_group(std::string_view group, Right right,
-                           OffsetLog::Use use = OffsetLog::Use::READ,
+                           CoordinatorLog::Use use = CoordinatorLog::Use::READ,
                            std::string_view member_id = {}) const;
 };
 

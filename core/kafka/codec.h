@@ -10,7 +10,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/varint.h"
-#include "core/kafka/protocol.h"
+#include "core/kafka/error_codes.h"
 
 namespace mortar::kafka {
 

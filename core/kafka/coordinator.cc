@@ -23,7 +23,7 @@ Code code_of(const Result<void>& result) {
 }
 
 // The member that assigns partitions would leave out a topic that it cannot see, and nobody would read that.
-void expel_unauthorized(ConsumerGroup& group, const JoinGroupRequest& request, MonoTime now) {
+void expel_unauthorized(ClassicGroup& group, const JoinGroupRequest& request, MonoTime now) {
     if (group.membership().protocol_type != CONSUMER_PROTOCOL_TYPE) return;
     const TopicNames topics = subscription_of(request);
     group.expel_if(
@@ -36,7 +36,7 @@ void expel_unauthorized(ConsumerGroup& group, const JoinGroupRequest& request, M
 
 }  // namespace
 
-Coordinator::Coordinator(const OffsetLog::Parts& parts, Options options)
+Coordinator::Coordinator(const CoordinatorLog::Parts& parts, Options options)
     : env_(parts.env),
       metadata_(parts.metadata),
       term_(parts.view.term()),
@@ -68,7 +68,7 @@ void Coordinator::fail_waiting() {
     }
 }
 
-Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
+Code Coordinator::open(Fiber& fiber, CoordinatorLog::Use use) {
     if (is_stopped_) return Code::NOT_COORDINATOR;
     const Result<void> opened = log_.open(fiber, use);
     if (is_stopped_) return Code::NOT_COORDINATOR;
@@ -79,7 +79,7 @@ Code Coordinator::open(Fiber& fiber, OffsetLog::Use use) {
 }
 
 Result<void> Coordinator::load(Fiber& fiber) {
-    MORTAR_TRY(log_.open(fiber, OffsetLog::Use::READ));
+    MORTAR_TRY(log_.open(fiber, CoordinatorLog::Use::READ));
     if (!is_stopped_) adopt_stored_groups();
     return {};
 }
@@ -109,7 +109,7 @@ const GroupProtocol* Coordinator::find(std::string_view name) const {
     return found == groups_.end() ? nullptr : found->second.group.get();
 }
 
-const ConsumerGroup* Coordinator::find_classic(std::string_view name) const {
+const ClassicGroup* Coordinator::find_classic(std::string_view name) const {
     const auto found = groups_.find(name);
     return found == groups_.end() ? nullptr : found->second.group->classic();
 }
@@ -131,7 +131,7 @@ Code Coordinator::wait_until_committed(Fiber& fiber) {
 // --- members
 
 JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& request,
-                                    ConsumerGroup::Joiner joiner, std::uint64_t token_id) {
+                                    ClassicGroup::Joiner joiner, std::uint64_t token_id) {
     const std::string member_id(request.member.member_id);
     const Duration session_timeout = milliseconds(request.session_timeout_ms);
     if (session_timeout < SESSION_TIMEOUT_MIN || session_timeout > SESSION_TIMEOUT_MAX)
@@ -146,7 +146,7 @@ JoinGroupResponse Coordinator::join(Fiber& fiber, const JoinGroupRequest& reques
         replace_protocol(group, make_group(Membership()));
         after_change(group);
     }
-    ConsumerGroup& classic = *group->second.group->classic();
+    ClassicGroup& classic = *group->second.group->classic();
     const std::size_t growth = classic.growth_bytes(request, joiner);
     if (growth > 0 && !has_memory(is_new, {payer_of(group, token_id), growth})) {
         if (is_new) erase_group(group);
@@ -173,7 +173,7 @@ SyncGroupResponse Coordinator::sync(Fiber& fiber, const SyncGroupRequest& reques
     if (group == groups_.end()) return {Code::UNKNOWN_MEMBER_ID};
     if (ModernGroup* modern = group->second.group->modern())
         return sync_modern(fiber, *modern, request);
-    ConsumerGroup& classic = *group->second.group->classic();
+    ClassicGroup& classic = *group->second.group->classic();
     const std::size_t growth = classic.growth_bytes(request);
     if (growth > 0 && !has_memory(false, {payer_of(group, 0), growth})) return {NO_GROUP_MEMORY};
     const Ticket<SyncGroupResponse> ticket = classic.sync(request, env_.clock.now());
@@ -324,8 +324,8 @@ Stored Coordinator::append_deletion(std::string_view name, ByteSpan record) {
 // --- bookkeeping
 
 std::unique_ptr<GroupProtocol> Coordinator::make_group(Membership members) const {
-    return std::make_unique<ConsumerGroup>(std::move(members), options_.member_count_max,
-                                           options_.initial_rebalance_delay, env_.clock.now());
+    return std::make_unique<ClassicGroup>(std::move(members), options_.member_count_max,
+                                          options_.initial_rebalance_delay, env_.clock.now());
 }
 
 Coordinator::Groups::iterator Coordinator::add_group(std::string_view name,

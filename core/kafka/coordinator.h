@@ -7,10 +7,10 @@
 
 #include <set>
 
-#include "core/kafka/consumer_group.h"
+#include "core/kafka/classic_group.h"
+#include "core/kafka/coordinator_log.h"
 #include "core/kafka/group_holds.h"
 #include "core/kafka/group_memory.h"
-#include "core/kafka/offset_log.h"
 
 namespace mortar::kafka {
 
@@ -49,18 +49,18 @@ class Coordinator {
     };
     using Groups = std::map<std::string, Entry, std::less<>>;
 
-    Coordinator(const OffsetLog::Parts& parts, Options options);
+    Coordinator(const CoordinatorLog::Parts& parts, Options options);
     // Fibers that end when cancelled.
     void start(Group& fibers);
     void stop();
 
-    Code open(Fiber& fiber, OffsetLog::Use use);
+    Code open(Fiber& fiber, CoordinatorLog::Use use);
     bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
-    OffsetLog& log() { return log_; }
+    CoordinatorLog& log() { return log_; }
     const Groups& groups() const { return groups_; }
     // Null if there is no such group. Valid until the next change or suspension.
     const GroupProtocol* find(std::string_view name) const;
-    const ConsumerGroup* find_classic(std::string_view name) const;
+    const ClassicGroup* find_classic(std::string_view name) const;
     const ModernGroup* find_modern(std::string_view name) const;
     // May include offsets that are not committed yet: copy them, then call wait_until_committed.
     const Offsets* offsets_of(std::string_view name) const;
@@ -72,7 +72,7 @@ class Coordinator {
 
     // token_id: of the caller's named token, or 0.
     JoinGroupResponse join(Fiber& fiber, const JoinGroupRequest& request,
-                           ConsumerGroup::Joiner joiner, std::uint64_t token_id = 0);
+                           ClassicGroup::Joiner joiner, std::uint64_t token_id = 0);
     SyncGroupResponse sync(Fiber& fiber, const SyncGroupRequest& request);
     Code heartbeat(const MemberClaim& claim);
     ConsumerGroupHeartbeatResponse heartbeat(Fiber& fiber,
@@ -152,7 +152,7 @@ class Coordinator {
     const MetadataLog& metadata_;
     const LeaderTerm& term_;
     Options options_;
-    OffsetLog log_;
+    CoordinatorLog log_;
     GroupTopics topics_;
     GroupHolds holds_;
     Rng rng_;

@@ -37,7 +37,7 @@ ConsumerGroupHeartbeatResponse Coordinator::heartbeat(Fiber& fiber,
         // Clients join again after this code, but may take Kafka's GROUP_ID_NOT_FOUND as final.
         if (request.member_epoch != JOIN_EPOCH)
             return {{Code::UNKNOWN_MEMBER_ID, "the member has been removed"}};
-        const ConsumerGroup* classic = find_classic(request.group);
+        const ClassicGroup* classic = find_classic(request.group);
         Result<ModernMembership> members =
             classic == nullptr ? ModernMembership()
                                : to_modern(classic->membership(), metadata_.catalog());

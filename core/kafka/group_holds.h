@@ -18,7 +18,7 @@ class GroupHolds final : public KafkaGroups {
     struct Parts {
         const MetadataLog& metadata;
         const TopicView& view;
-        const OffsetLog& log;
+        const CoordinatorLog& log;
         GroupTopics& topics;
         std::function<bool()> is_loaded;
         std::function<Result<void>(Fiber&)> load;

@@ -1,4 +1,4 @@
-// GroupProtocol is the state machine of one Kafka group: a ConsumerGroup for the classic protocol, or a ModernGroup for
+// GroupProtocol is the state machine of one Kafka group: a ClassicGroup for the classic protocol, or a ModernGroup for
 // group.protocol=consumer. Both serve classic members. It does no I/O: when take_unsaved says so, its owner stores its record.
 #pragma once
 
@@ -17,7 +17,7 @@ inline constexpr std::size_t MEMBER_PROTOCOL_COUNT_MAX = 32;
 // Clients retry it. They take GROUP_MAX_SIZE_REACHED as final, and blame the number of members.
 inline constexpr Code NO_GROUP_MEMORY = Code::COORDINATOR_NOT_AVAILABLE;
 
-class ConsumerGroup;
+class ClassicGroup;
 class ModernGroup;
 
 class GroupProtocol {
@@ -50,7 +50,7 @@ class GroupProtocol {
     GroupProtocol& operator=(const GroupProtocol&) = delete;
 
     // One of the two is null.
-    virtual ConsumerGroup* classic() { return nullptr; }
+    virtual ClassicGroup* classic() { return nullptr; }
     virtual ModernGroup* modern() { return nullptr; }
 
     // Of a classic member. It may bring next_deadline forward only if it returns REBALANCE_IN_PROGRESS.

@@ -137,7 +137,7 @@ class GroupWalk {
 };
 
 Result<void> open_groups(Fiber& fiber, Coordinator& coordinator,
-                         OffsetLog::Use use = OffsetLog::Use::READ) {
+                         CoordinatorLog::Use use = CoordinatorLog::Use::READ) {
     if (coordinator.open(fiber, use) == Code::NONE) return {};
     return make_error(ErrorCode::QUORUM_LOST,
                       "the Kafka groups cannot be read yet; if this persists, look for "
@@ -253,7 +253,7 @@ Result<void> KafkaGroupProvider::remove(Fiber& fiber, const GroupReport& group) 
 Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport& group) {
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
     Coordinator& coordinator = term->coordinator;
-    MORTAR_TRY(open_groups(fiber, coordinator, OffsetLog::Use::WRITE));
+    MORTAR_TRY(open_groups(fiber, coordinator, CoordinatorLog::Use::WRITE));
     MORTAR_TRY(group.check());
     if (!may_import_into(group, coordinator, node_.metadata.catalog()))
         return make_error(ErrorCode::NOT_AUTHORIZED, "the token may not use that group");

@@ -37,7 +37,7 @@ bool may_add_topics(const Permissions& permissions, std::string_view group,
 }
 
 Code check_group_without_topics(const Permissions& permissions, std::string_view group,
-                                const ConsumerGroup* members) {
+                                const ClassicGroup* members) {
     if (members == nullptr || members->is_empty() ||
         members->membership().protocol_type == CONSUMER_PROTOCOL_TYPE)
         return Code::NONE;

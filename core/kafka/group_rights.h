@@ -2,7 +2,7 @@
 // A user's ACLs name the group itself, so the group's topics do not matter to it.
 #pragma once
 
-#include "core/kafka/consumer_group.h"
+#include "core/kafka/classic_group.h"
 #include "core/kafka/group_topics.h"
 
 namespace mortar::kafka {
@@ -21,7 +21,7 @@ bool may_add_topics(const Permissions& permissions, std::string_view group,
 // reserved it, or that has all the rights to topics of some member's token.
 // GROUP_AUTHORIZATION_FAILED, or COORDINATOR_NOT_AVAILABLE if that depends on a member that is not identified yet. members: may be null.
 Code check_group_without_topics(const Permissions& permissions, std::string_view group,
-                                const ConsumerGroup* members);
+                                const ClassicGroup* members);
 
 // Whether the token may join the group with these topics, or start it with offsets in them, as far as ReservedName is concerned.
 bool may_use_name(const Permissions& permissions, std::string_view group, const TopicNames& topics,

@@ -5,14 +5,14 @@
 
 #include <set>
 
+#include "core/kafka/coordinator_log.h"
 #include "core/kafka/group_protocol.h"
-#include "core/kafka/offset_log.h"
 
 namespace mortar::kafka {
 
 class GroupTopics {
   public:
-    GroupTopics(const MetadataLog& metadata, const OffsetLog& log)
+    GroupTopics(const MetadataLog& metadata, const CoordinatorLog& log)
         : metadata_(metadata), log_(log) {}
 
     // The name and the members are borrowed until on_erased.
@@ -41,7 +41,7 @@ class GroupTopics {
     void unlink(std::string_view group, Entry& entry);
 
     const MetadataLog& metadata_;
-    const OffsetLog& log_;
+    const CoordinatorLog& log_;
     std::map<std::string_view, Entry> groups_;
     std::set<std::pair<TopicId, std::string_view>> by_topic_;
     std::set<std::string_view> outdated_;

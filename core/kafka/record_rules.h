@@ -3,7 +3,7 @@
 
 #include "core/base/topic_settings.h"
 #include "core/batch/kafka_validation.h"
-#include "core/kafka/protocol.h"
+#include "core/kafka/error_codes.h"
 
 namespace mortar::kafka {
 

@@ -9,7 +9,7 @@ namespace {
 
 Call::OpenedGroup open_for_member(const Call& call, std::string_view group,
                                   std::string_view member_id = {},
-                                  OffsetLog::Use use = OffsetLog::Use::READ) {
+                                  CoordinatorLog::Use use = CoordinatorLog::Use::READ) {
     if (group.empty()) return {Code::INVALID_GROUP_ID};
     return call.open_group(group, Right::CONSUME, use, member_id);
 }
@@ -36,7 +36,7 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
     const auto [code, coordinator] = call.open_group(name, Right::SEE);
     DescribeGroupsResponse::Group described{std::string(name), {code}};
     if (code != Code::NONE) return described;
-    const ConsumerGroup* group = coordinator->find_classic(name);
+    const ClassicGroup* group = coordinator->find_classic(name);
     described.state = group == nullptr ? "Dead" : group->summary().state;
     if (group == nullptr && call.version >= 6) {
         described.status = {Code::GROUP_ID_NOT_FOUND, "there is no classic group of that name"};
@@ -45,7 +45,7 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
     }
     if (group == nullptr) return described;
     const Membership& membership = group->membership();
-    const bool is_stable = group->state() == ConsumerGroup::State::STABLE;
+    const bool is_stable = group->state() == ClassicGroup::State::STABLE;
     described.protocol_type = membership.protocol_type;
     if (is_stable) described.protocol = membership.protocol;
     for (const auto& [member_id, member] : membership.members) {
@@ -77,7 +77,7 @@ Code delete_group(Call& call, std::string_view name) {
 
 JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
     auto [code, coordinator] =
-        open_for_member(call, request.group, request.member.member_id, OffsetLog::Use::WRITE);
+        open_for_member(call, request.group, request.member.member_id, CoordinatorLog::Use::WRITE);
     if (code == Code::NONE &&
         !may_join(call, request.group, subscription_of(request), *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
@@ -148,7 +148,7 @@ DescribeGroupsResponse serve(Call& call, const DescribeGroupsRequest& request) {
 }
 
 ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
-    auto [code, coordinator] = call.open_coordinator(OffsetLog::Use::READ);
+    auto [code, coordinator] = call.open_coordinator(CoordinatorLog::Use::READ);
     std::vector<ListGroupsResponse::Group> groups;
     if (code == Code::NONE) {
         const auto has_state = filter_of(request.states);

@@ -164,7 +164,7 @@ ConsumerGroupDescribeResponse::Group describe_modern_group(const Call& call, std
 ConsumerGroupHeartbeatResponse serve(Call& call, const ConsumerGroupHeartbeatRequest& request) {
     if (Status refusal = check_heartbeat(call, request); !refusal.ok()) return {std::move(refusal)};
     const auto open = [&] {
-        return call.open_group(request.group, Right::CONSUME, OffsetLog::Use::WRITE,
+        return call.open_group(request.group, Right::CONSUME, CoordinatorLog::Use::WRITE,
                                request.member.member_id);
     };
     Call::OpenedGroup opened = open();

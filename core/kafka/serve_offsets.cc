@@ -263,7 +263,7 @@ std::optional<TopicNames> subscribed_topics(const Coordinator& coordinator, std:
 
 Code check_offset_deletion(const Coordinator& coordinator, std::string_view name) {
     if (coordinator.find_modern(name) != nullptr) return Code::NONE;
-    const ConsumerGroup* group = coordinator.find_classic(name);
+    const ClassicGroup* group = coordinator.find_classic(name);
     if (group == nullptr) return Code::GROUP_ID_NOT_FOUND;
     const Membership& membership = group->membership();
     return membership.members.empty() || membership.protocol_type == "consumer"
@@ -309,7 +309,7 @@ Code try_to_add_offsets(Call& call, const TxnOffsetCommitRequest& request,
 
 OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     auto [code, coordinator] =
-        call.open_group(request.claim.group, Right::CONSUME, OffsetLog::Use::WRITE);
+        call.open_group(request.claim.group, Right::CONSUME, CoordinatorLog::Use::WRITE);
     auto [offsets, topics, codes] =
         collect_offsets(call, code, request.topics, call.version >= OFFSETS_BY_ID_VERSION);
     if (code == Code::NONE && !may_commit(call, request.claim, topics, *coordinator))

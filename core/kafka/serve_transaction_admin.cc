@@ -100,7 +100,8 @@ Code abort_for_operator(const Call& call, Producer producer, std::string_view na
                         std::int32_t index) {
     // The admin client retries only the codes of a partition's leader.
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
-    if (!term.ok() || (*term)->transactions.open(call.fiber, OffsetLog::Use::READ) != Code::NONE)
+    if (!term.ok() ||
+        (*term)->transactions.open(call.fiber, CoordinatorLog::Use::READ) != Code::NONE)
         return Code::NOT_LEADER_OR_FOLLOWER;
     const FoundTopic topic = call.find_any_topic(name);
     if (topic.code_of(index) != Code::NONE) return topic.code_of(index);

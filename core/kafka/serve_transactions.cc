@@ -18,7 +18,7 @@ Code as_known_to(const Call& call, Code code, std::int16_t first_with_fenced = F
 
 TransactionCoordinator::Outcome init_transactional(const Call& call, const ProducerClaim& claim,
                                                    std::int32_t timeout_ms) {
-    const auto [code, coordinator] = open_transaction(call, claim, OffsetLog::Use::WRITE);
+    const auto [code, coordinator] = open_transaction(call, claim, CoordinatorLog::Use::WRITE);
     if (code != Code::NONE) return {code};
     if (timeout_ms <= 0 || milliseconds(timeout_ms) > coordinator->options().timeout_max)
         return {Code::INVALID_TRANSACTION_TIMEOUT};

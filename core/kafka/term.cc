@@ -3,7 +3,7 @@
 namespace mortar::kafka {
 namespace {
 
-OffsetLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions& options) {
+CoordinatorLog::Parts log_parts(const NodeParts& node, Term& term, const TermOptions& options) {
     const peer::ClusterId& id = node.promises.cluster_id();
     const std::uint64_t digest = load_be<std::uint64_t>(&id[0]) ^ load_be<std::uint64_t>(&id[8]);
     return {node.env,

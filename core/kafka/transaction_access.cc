@@ -55,7 +55,7 @@ Code check_id_owner(const Call& call, Right right, std::string_view id,
                : Code::TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 }
 
-OpenedTransactions open_transactions(const Call& call, OffsetLog::Use use) {
+OpenedTransactions open_transactions(const Call& call, CoordinatorLog::Use use) {
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
     if (!term.ok()) return {coordinator_code(term.error())};
     TransactionCoordinator& coordinator = (*term)->transactions;
@@ -65,7 +65,7 @@ OpenedTransactions open_transactions(const Call& call, OffsetLog::Use use) {
 }
 
 OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim,
-                                    OffsetLog::Use use) {
+                                    CoordinatorLog::Use use) {
     Code code = check_transactional_id(call, Right::PUBLISH, claim.id).code;
     if (code != Code::NONE) return {code};
     if (claim.id.empty()) return {Code::INVALID_REQUEST};

@@ -19,10 +19,11 @@ struct OpenedTransactions {
     Code code = Code::NONE;
     std::shared_ptr<TransactionCoordinator> coordinator = nullptr;  // null unless code is NONE
 };
-OpenedTransactions open_transactions(const Call& call, OffsetLog::Use use = OffsetLog::Use::READ);
+OpenedTransactions open_transactions(const Call& call,
+                                     CoordinatorLog::Use use = CoordinatorLog::Use::READ);
 // For a request of the id's producer.
 OpenedTransactions open_transaction(const Call& call, const ProducerClaim& claim,
-                                    OffsetLog::Use use = OffsetLog::Use::READ);
+                                    CoordinatorLog::Use use = CoordinatorLog::Use::READ);
 // Before KIP-890, nothing in a request says which transaction it belongs to. A client that still means it connects again.
 bool close_if_superseded(Call& call, TransactionCoordinator& coordinator,
                          const ProducerClaim& claim,

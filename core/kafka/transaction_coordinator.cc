@@ -13,7 +13,8 @@ Code await_record(Fiber& fiber, const Stored& stored) {
 
 }  // namespace
 
-TransactionCoordinator::TransactionCoordinator(const OffsetLog::Parts& parts, Coordinator& groups,
+TransactionCoordinator::TransactionCoordinator(const CoordinatorLog::Parts& parts,
+                                               Coordinator& groups,
                                                const TransactionOptions& options,
                                                std::function<std::int64_t()> new_producer_id)
     : env_(parts.env),
@@ -31,7 +32,7 @@ void TransactionCoordinator::start(Group& fibers) {
 Code TransactionCoordinator::open(Fiber& fiber, std::string_view id) {
     const MonoTime deadline = env_.clock.now() + MARKER_WAIT_MAX;
     while (true) {
-        Code code = store_.open(fiber, OffsetLog::Use::READ);
+        Code code = store_.open(fiber, CoordinatorLog::Use::READ);
         if (code != Code::NONE || store_.table().find(id) == nullptr) return code;
         store_.advance(id);
         const TransactionStore::Entry& entry = store_.entry(id);

@@ -25,13 +25,13 @@ class TransactionCoordinator {
     enum class Joining : std::uint8_t { EXPLICIT, IMPLICIT };
     enum class Step : std::uint8_t { JOIN, OFFSETS, END };
 
-    TransactionCoordinator(const OffsetLog::Parts& parts, Coordinator& groups,
+    TransactionCoordinator(const CoordinatorLog::Parts& parts, Coordinator& groups,
                            const TransactionOptions& options,
                            std::function<std::int64_t()> new_producer_id);
     // A fiber that ends when cancelled.
     void start(Group& fibers);
 
-    Code open(Fiber& fiber, OffsetLog::Use use) { return store_.open(fiber, use); }
+    Code open(Fiber& fiber, CoordinatorLog::Use use) { return store_.open(fiber, use); }
     // Also waits until the id's state is committed, and it is not ending. CONCURRENT_TRANSACTIONS if that takes too long.
     Code open(Fiber& fiber, std::string_view id);
     const TransactionStore& store() const { return store_; }

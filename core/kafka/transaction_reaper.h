@@ -11,7 +11,7 @@ namespace mortar::kafka {
 class TransactionReaper {
   public:
     // All outlive it.
-    TransactionReaper(const OffsetLog::Parts& parts, TransactionStore& store,
+    TransactionReaper(const CoordinatorLog::Parts& parts, TransactionStore& store,
                       TransactionPartitions& partitions, const EpochSource& epochs)
         : parts_(parts), store_(store), partitions_(partitions), epochs_(epochs) {}
 
@@ -28,7 +28,7 @@ class TransactionReaper {
     bool sweep(PartitionKey key);
     bool sweep(PartitionKey key, Producer producer);
 
-    OffsetLog::Parts parts_;
+    CoordinatorLog::Parts parts_;
     TransactionStore& store_;
     TransactionPartitions& partitions_;
     const EpochSource& epochs_;

@@ -21,7 +21,7 @@ Duration visit_interval(const Transaction& transaction, Duration measured, Durat
 
 }  // namespace
 
-Code TransactionStore::open(Fiber& fiber, OffsetLog::Use use) {
+Code TransactionStore::open(Fiber& fiber, CoordinatorLog::Use use) {
     const Code code = groups_.open(fiber, use);
     if (code == Code::NONE && !is_open()) adopt_table();
     return code;

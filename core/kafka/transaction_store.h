@@ -47,7 +47,7 @@ class TransactionStore {
                      const TransactionOptions& options)
         : env_(env), groups_(groups), partitions_(partitions), options_(options) {}
 
-    Code open(Fiber& fiber, OffsetLog::Use use);
+    Code open(Fiber& fiber, CoordinatorLog::Use use);
     bool is_open() const { return groups_.is_loaded() && load_count_ == log_.load_count(); }
     std::uint64_t load_count() const { return load_count_; }
     const TransactionTable& table() const { return log_.transactions(); }
@@ -92,7 +92,7 @@ class TransactionStore {
 
     Env& env_;
     Coordinator& groups_;
-    OffsetLog& log_ = groups_.log();
+    CoordinatorLog& log_ = groups_.log();
     TransactionPartitions& partitions_;
     TransactionOptions options_;
     Entries entries_;

@@ -1,4 +1,4 @@
-// OffsetLog keeps Kafka groups and transactions in an internal topic, for one term of a leader. Replication, repair and backups treat it like any other.
+// CoordinatorLog keeps Kafka groups and transactions in an internal topic, for one term of a leader. Replication, repair and backups treat it like any other.
 // Shape:     table() includes every record that was appended, committed or not. So a reader takes its values first, and then waits
 //            for barrier(). After a failed append nobody knows what the log holds, and it must be opened again.
 //            Compaction restates every transactional id and group, and then trims what came before.
@@ -25,7 +25,7 @@ inline Result<void> wait_stored(Fiber& fiber, const Stored& stored) {
     return MORTAR_TRY(stored.wait(fiber));
 }
 
-class OffsetLog {
+class CoordinatorLog {
   public:
     struct Parts {
         Env& env;
@@ -43,7 +43,7 @@ class OffsetLog {
     enum class Use : std::uint8_t { READ, WRITE };
 
     // It is not compacted while it is smaller than compaction_bytes_min.
-    OffsetLog(const Parts& parts, std::uint64_t compaction_bytes_min)
+    CoordinatorLog(const Parts& parts, std::uint64_t compaction_bytes_min)
         : parts_(parts), compaction_bytes_min_(compaction_bytes_min) {}
 
     // WRITE creates the topic if there is none. The log stays open until the next suspension.

@@ -1,4 +1,4 @@
-// ConsumerGroup is the state machine of one group in Kafka's classic protocol. The members compute the assignment themselves.
+// ClassicGroup is the state machine of one group in Kafka's classic protocol. The members compute the assignment themselves.
 //
 //   EMPTY --join--> PREPARING --all have joined--> COMPLETING --the assignment is stored--> STABLE
 //                       ^---------- a member joins, leaves, expires or changes ----------------+
@@ -13,12 +13,12 @@
 
 namespace mortar::kafka {
 
-class ConsumerGroup final : public GroupProtocol {
+class ClassicGroup final : public GroupProtocol {
   public:
     enum class State : std::uint8_t { EMPTY, PREPARING, COMPLETING, STABLE };
 
-    ConsumerGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
-                  MonoTime now);
+    ClassicGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
+                 MonoTime now);
 
     Ticket<JoinGroupResponse> join(const JoinGroupRequest& request, const Joiner& joiner,
                                    MonoTime now);
@@ -38,7 +38,7 @@ class ConsumerGroup final : public GroupProtocol {
     State state() const { return state_; }
     const Membership& membership() const { return membership_; }
 
-    ConsumerGroup* classic() override { return this; }
+    ClassicGroup* classic() override { return this; }
     ByteVector record(std::string_view name, const StoredGroup* stored) const override;
     void assert_invariants() const override;
     bool is_empty() const override { return state_ == State::EMPTY; }

@@ -1,4 +1,4 @@
-#include "core/kafka/consumer_group.h"
+#include "core/kafka/classic_group.h"
 
 #include <algorithm>
 #include <array>
@@ -33,8 +33,8 @@ void fail_requests(Member& member, const std::string& member_id, Code code) {
     respond(member.syncing, {code});
 }
 
-bool may_follow(ConsumerGroup::State from, ConsumerGroup::State to) {
-    using enum ConsumerGroup::State;
+bool may_follow(ClassicGroup::State from, ClassicGroup::State to) {
+    using enum ClassicGroup::State;
     switch (to) {
         case PREPARING:
             return from != PREPARING;
@@ -64,8 +64,8 @@ void update_member(Member& member, const JoinGroupRequest& request,
     member.heard_at = now;
 }
 
-ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
-                             Duration initial_delay, MonoTime now)
+ClassicGroup::ClassicGroup(Membership stored, std::size_t member_count_max, Duration initial_delay,
+                           MonoTime now)
     : membership_(std::move(stored)),
       state_(membership_.members.empty() ? State::EMPTY : State::STABLE),
       member_count_max_(member_count_max),
@@ -78,7 +78,7 @@ ConsumerGroup::ConsumerGroup(Membership stored, std::size_t member_count_max,
     }
 }
 
-void ConsumerGroup::enter(State next, MonoTime now) {
+void ClassicGroup::enter(State next, MonoTime now) {
     MORTAR_ASSERT(may_follow(state_, next));
     if (next == State::COMPLETING)
         MORTAR_ASSERT(membership_.members.contains(membership_.leader_id));
@@ -87,7 +87,7 @@ void ConsumerGroup::enter(State next, MonoTime now) {
     phase_deadline_ = is_rebalancing() ? rebalance_deadline(now) : NEVER;
 }
 
-void ConsumerGroup::assert_invariants() const {
+void ClassicGroup::assert_invariants() const {
     // Without members, it may still wait for one that was given its id.
     if (state_ != State::PREPARING)
         MORTAR_ASSERT((state_ == State::EMPTY) == membership_.members.empty());
@@ -101,8 +101,8 @@ void ConsumerGroup::assert_invariants() const {
 
 // --- joining
 
-Ticket<JoinGroupResponse> ConsumerGroup::join(const JoinGroupRequest& request, const Joiner& joiner,
-                                              MonoTime now) {
+Ticket<JoinGroupResponse> ClassicGroup::join(const JoinGroupRequest& request, const Joiner& joiner,
+                                             MonoTime now) {
     const MemberName& name = request.member;
     const auto instance = name.member_id.empty() && name.instance_id
                               ? find_instance(*name.instance_id)
@@ -117,8 +117,8 @@ Ticket<JoinGroupResponse> ConsumerGroup::join(const JoinGroupRequest& request, c
 }
 
 // replaced_id: of the member whose state the request replaces, if there is one.
-Code ConsumerGroup::check_joiner(const JoinGroupRequest& request,
-                                 std::string_view replaced_id) const {
+Code ClassicGroup::check_joiner(const JoinGroupRequest& request,
+                                std::string_view replaced_id) const {
     const Members& members = membership_.members;
     const auto is_shared = [&](const NamedBytes& protocol) {
         return std::ranges::all_of(members, [&](const auto& each) {
@@ -139,8 +139,8 @@ Code ConsumerGroup::check_joiner(const JoinGroupRequest& request,
     return is_full || bytes > GROUP_BYTES_MAX ? Code::GROUP_MAX_SIZE_REACHED : Code::NONE;
 }
 
-Ticket<JoinGroupResponse> ConsumerGroup::join_new(const JoinGroupRequest& request,
-                                                  const Joiner& joiner, MonoTime now) {
+Ticket<JoinGroupResponse> ClassicGroup::join_new(const JoinGroupRequest& request,
+                                                 const Joiner& joiner, MonoTime now) {
     const MemberName& name = request.member;
     if (name.member_id.empty() && !name.instance_id && joiner.takes_id_first) {
         promised_ids_[joiner.new_member_id] = now + milliseconds(request.session_timeout_ms);
@@ -161,8 +161,8 @@ Ticket<JoinGroupResponse> ConsumerGroup::join_new(const JoinGroupRequest& reques
     return await_rebalance(member, now);
 }
 
-Ticket<JoinGroupResponse> ConsumerGroup::join_again(const JoinGroupRequest& request,
-                                                    const Joiner& joiner, MonoTime now) {
+Ticket<JoinGroupResponse> ClassicGroup::join_again(const JoinGroupRequest& request,
+                                                   const Joiner& joiner, MonoTime now) {
     const Code known = check_member(request.member);
     if (known != Code::NONE) return refuse_join(known, request.member.member_id);
     auto& [member_id, member] = *membership_.members.find(request.member.member_id);
@@ -176,9 +176,9 @@ Ticket<JoinGroupResponse> ConsumerGroup::join_again(const JoinGroupRequest& requ
 }
 
 // A static member has restarted. It gets a new id, which fences its previous process, and keeps its assignment.
-Ticket<JoinGroupResponse> ConsumerGroup::replace_instance(const std::string& old_id,
-                                                          const JoinGroupRequest& request,
-                                                          const Joiner& joiner, MonoTime now) {
+Ticket<JoinGroupResponse> ClassicGroup::replace_instance(const std::string& old_id,
+                                                         const JoinGroupRequest& request,
+                                                         const Joiner& joiner, MonoTime now) {
     Members::node_type node = membership_.members.extract(old_id);
     fail_requests(node.mapped(), old_id, Code::FENCED_INSTANCE_ID);
     node.key() = joiner.new_member_id;
@@ -200,14 +200,14 @@ Ticket<JoinGroupResponse> ConsumerGroup::replace_instance(const std::string& old
     return Ticket<JoinGroupResponse>::decided(result);
 }
 
-Ticket<JoinGroupResponse> ConsumerGroup::await_rebalance(Member& member, MonoTime now) {
+Ticket<JoinGroupResponse> ClassicGroup::await_rebalance(Member& member, MonoTime now) {
     respond(member.joining, {Code::REBALANCE_IN_PROGRESS});
     Ticket<JoinGroupResponse> ticket = member.joining.emplace();
     start_rebalance(now);
     return ticket;
 }
 
-JoinGroupResponse ConsumerGroup::join_result(const std::string& member_id) const {
+JoinGroupResponse ClassicGroup::join_result(const std::string& member_id) const {
     JoinGroupResponse result{Code::NONE, member_id, membership_.generation, membership_.protocol,
                              membership_.leader_id};
     result.protocol_type = membership_.protocol_type;
@@ -219,12 +219,12 @@ JoinGroupResponse ConsumerGroup::join_result(const std::string& member_id) const
     return result;
 }
 
-SyncGroupResponse ConsumerGroup::sync_result(const Member& member) const {
+SyncGroupResponse ClassicGroup::sync_result(const Member& member) const {
     return {Code::NONE, member.assignment, membership_.protocol_type, membership_.protocol};
 }
 
 // Each member votes for the first of its protocols that all support.
-std::string ConsumerGroup::choose_protocol() const {
+std::string ClassicGroup::choose_protocol() const {
     const Members& members = membership_.members;
     std::map<std::string_view, std::size_t> votes;
     for (const Member::Protocol& protocol : members.begin()->second.protocols) {
@@ -245,14 +245,14 @@ std::string ConsumerGroup::choose_protocol() const {
 
 // --- rebalancing
 
-MonoTime ConsumerGroup::rebalance_deadline(MonoTime now) const {
+MonoTime ClassicGroup::rebalance_deadline(MonoTime now) const {
     Duration longest;
     for (const auto& [member_id, member] : membership_.members)
         longest = std::max(longest, member.rebalance_timeout);
     return now + std::max(longest, seconds(1));
 }
 
-void ConsumerGroup::start_rebalance(MonoTime now) {
+void ClassicGroup::start_rebalance(MonoTime now) {
     if (state_ != State::PREPARING) {
         enter(State::PREPARING, now);
         for (auto& [member_id, member] : membership_.members) {
@@ -263,7 +263,7 @@ void ConsumerGroup::start_rebalance(MonoTime now) {
     try_to_complete_join(now);
 }
 
-void ConsumerGroup::try_to_complete_join(MonoTime now) {
+void ClassicGroup::try_to_complete_join(MonoTime now) {
     if (state_ != State::PREPARING) return;
     if (membership_.members.empty() ||
         std::min(delayed_until_.value_or(NEVER), phase_deadline_) <= now)
@@ -288,7 +288,7 @@ void ConsumerGroup::try_to_complete_join(MonoTime now) {
     start_generation(now);
 }
 
-void ConsumerGroup::start_generation(MonoTime now) {
+void ClassicGroup::start_generation(MonoTime now) {
     membership_.generation = membership_.generation == INT32_MAX ? 1 : membership_.generation + 1;
     has_assignment_ = false;
     if (membership_.members.empty()) {
@@ -307,7 +307,7 @@ void ConsumerGroup::start_generation(MonoTime now) {
     }
 }
 
-Ticket<SyncGroupResponse> ConsumerGroup::sync(const SyncGroupRequest& request, MonoTime now) {
+Ticket<SyncGroupResponse> ClassicGroup::sync(const SyncGroupRequest& request, MonoTime now) {
     const bool agrees =
         request.protocol_type.value_or(membership_.protocol_type) == membership_.protocol_type &&
         request.protocol.value_or(membership_.protocol) == membership_.protocol;
@@ -337,7 +337,7 @@ Ticket<SyncGroupResponse> ConsumerGroup::sync(const SyncGroupRequest& request, M
     return member.syncing.emplace();
 }
 
-void ConsumerGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
+void ClassicGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
     if (state_ != State::COMPLETING || generation != membership_.generation || !has_assignment_)
         return;
     for (auto& [member_id, member] : membership_.members) {
@@ -350,14 +350,14 @@ void ConsumerGroup::on_saved(std::int32_t generation, Code code, MonoTime now) {
 
 // --- members
 
-ConsumerGroup::Members::const_iterator ConsumerGroup::find_instance(
+ClassicGroup::Members::const_iterator ClassicGroup::find_instance(
     std::string_view instance_id) const {
     return std::ranges::find_if(membership_.members, [instance_id](const auto& each) {
         return each.second.instance_id == instance_id;
     });
 }
 
-Code ConsumerGroup::check_member(const MemberName& name) const {
+Code ClassicGroup::check_member(const MemberName& name) const {
     const auto found = membership_.members.find(name.member_id);
     const bool is_known = found != membership_.members.end();
     if (is_known && (!name.instance_id || found->second.instance_id == name.instance_id))
@@ -367,20 +367,20 @@ Code ConsumerGroup::check_member(const MemberName& name) const {
     return is_replaced ? Code::FENCED_INSTANCE_ID : Code::UNKNOWN_MEMBER_ID;
 }
 
-Code ConsumerGroup::check_claim(const MemberClaim& claim) const {
+Code ClassicGroup::check_claim(const MemberClaim& claim) const {
     const Code known = check_member(claim.member);
     if (known != Code::NONE) return known;
     return claim.generation == membership_.generation ? Code::NONE : Code::ILLEGAL_GENERATION;
 }
 
-Code ConsumerGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
+Code ClassicGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
     const Code refusal = check_claim(claim);
     if (refusal != Code::NONE) return refusal;
     membership_.members.find(claim.member.member_id)->second.heard_at = now;
     return state_ == State::PREPARING ? Code::REBALANCE_IN_PROGRESS : Code::NONE;
 }
 
-Code ConsumerGroup::check_commit(const MemberClaim& claim, const Offsets&, MonoTime now) {
+Code ClassicGroup::check_commit(const MemberClaim& claim, const Offsets&, MonoTime now) {
     // A client that assigns partitions itself, or an administrator.
     if (claim.generation < 0 && state_ == State::EMPTY) return Code::NONE;
     const Code refusal = heartbeat(claim, now);
@@ -389,7 +389,7 @@ Code ConsumerGroup::check_commit(const MemberClaim& claim, const Offsets&, MonoT
     return state_ == State::COMPLETING ? Code::REBALANCE_IN_PROGRESS : Code::NONE;
 }
 
-Code ConsumerGroup::leave(const MemberName& name, MonoTime now) {
+Code ClassicGroup::leave(const MemberName& name, MonoTime now) {
     if (const auto promised = promised_ids_.find(name.member_id); promised != promised_ids_.end()) {
         promised_ids_.erase(promised);
         try_to_complete_join(now);
@@ -407,19 +407,19 @@ Code ConsumerGroup::leave(const MemberName& name, MonoTime now) {
     return Code::NONE;
 }
 
-void ConsumerGroup::expel(const std::vector<std::string>& member_ids, MonoTime now) {
+void ClassicGroup::expel(const std::vector<std::string>& member_ids, MonoTime now) {
     for (const std::string& member_id : member_ids)
         fail_requests(membership_.members.extract(member_id).mapped(), member_id,
                       Code::UNKNOWN_MEMBER_ID);
     start_rebalance(now);
 }
 
-void ConsumerGroup::expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now) {
+void ClassicGroup::expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now) {
     if (remove_members(is_unwanted)) start_rebalance(now);
 }
 
 template <class Predicate>
-bool ConsumerGroup::remove_members(const Predicate& is_gone) {
+bool ClassicGroup::remove_members(const Predicate& is_gone) {
     const std::size_t count = membership_.members.size();
     for (auto at = membership_.members.begin(); at != membership_.members.end();) {
         if (!is_gone(at->second)) {
@@ -432,7 +432,7 @@ bool ConsumerGroup::remove_members(const Predicate& is_gone) {
     return membership_.members.size() < count;
 }
 
-MonoTime ConsumerGroup::next_deadline() const {
+MonoTime ClassicGroup::next_deadline() const {
     MonoTime next = std::min(phase_deadline_, delayed_until_.value_or(NEVER));
     for (const auto& [member_id, member] : membership_.members)
         next = std::min(next, expiry_of(member));
@@ -441,7 +441,7 @@ MonoTime ConsumerGroup::next_deadline() const {
     return next;
 }
 
-void ConsumerGroup::on_deadline(MonoTime now) {
+void ClassicGroup::on_deadline(MonoTime now) {
     std::erase_if(promised_ids_, [now](const auto& each) { return each.second <= now; });
     const bool is_sync_late = state_ == State::COMPLETING && phase_deadline_ <= now;
     const bool has_removed = remove_members([&](const Member& member) {
@@ -451,22 +451,22 @@ void ConsumerGroup::on_deadline(MonoTime now) {
     try_to_complete_join(now);
 }
 
-void ConsumerGroup::fail_waiting(Code code) {
+void ClassicGroup::fail_waiting(Code code) {
     for (auto& [member_id, member] : membership_.members)
         fail_requests(member, member_id, code);
 }
 
-ByteVector ConsumerGroup::record(std::string_view name, const StoredGroup*) const {
+ByteVector ClassicGroup::record(std::string_view name, const StoredGroup*) const {
     return membership_record(name, membership_.encode());
 }
 
-GroupProtocol::Summary ConsumerGroup::summary() const {
+GroupProtocol::Summary ClassicGroup::summary() const {
     constexpr std::array NAMES = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
     return {"classic", NAMES.at(static_cast<std::size_t>(state_)), membership_.protocol_type,
             membership_.protocol, membership_.generation};
 }
 
-std::vector<GroupProtocol::MemberView> ConsumerGroup::view_members(const Catalog& catalog) const {
+std::vector<GroupProtocol::MemberView> ClassicGroup::view_members(const Catalog& catalog) const {
     std::vector<MemberView> views;
     for (const auto& [member_id, member] : membership_.members) {
         views.push_back({member_id, &member, {}});
@@ -477,21 +477,21 @@ std::vector<GroupProtocol::MemberView> ConsumerGroup::view_members(const Catalog
     return views;
 }
 
-void ConsumerGroup::visit_members(const MemberVisitor& visit) const {
+void ClassicGroup::visit_members(const MemberVisitor& visit) const {
     for (const auto& [member_id, member] : membership_.members)
         visit(member_id, member);
 }
 
-Member* ConsumerGroup::member_with_id(std::string_view member_id) {
+Member* ClassicGroup::member_with_id(std::string_view member_id) {
     const auto found = membership_.members.find(member_id);
     return found == membership_.members.end() ? nullptr : &found->second;
 }
 
-TopicNames ConsumerGroup::topics_of_member(std::string_view member_id) const {
+TopicNames ClassicGroup::topics_of_member(std::string_view member_id) const {
     return subscription_of(membership_, membership_.members.at(std::string(member_id)));
 }
 
-std::size_t ConsumerGroup::size_bytes() const {
+std::size_t ClassicGroup::size_bytes() const {
     std::size_t bytes = membership_.protocol_type.size();
     for (const auto& [member_id, member] : membership_.members)
         bytes += member.size_bytes();
@@ -500,8 +500,8 @@ std::size_t ConsumerGroup::size_bytes() const {
     return bytes;
 }
 
-std::size_t ConsumerGroup::growth_bytes(const JoinGroupRequest& request,
-                                        const Joiner& joiner) const {
+std::size_t ClassicGroup::growth_bytes(const JoinGroupRequest& request,
+                                       const Joiner& joiner) const {
     Member joined;
     joined.instance_id = request.member.instance_id;
     update_member(joined, request, joiner, {});
@@ -511,7 +511,7 @@ std::size_t ConsumerGroup::growth_bytes(const JoinGroupRequest& request,
     return bytes - std::min(bytes, known->second.size_bytes() - known->second.assignment.size());
 }
 
-std::size_t ConsumerGroup::growth_bytes(const SyncGroupRequest& request) const {
+std::size_t ClassicGroup::growth_bytes(const SyncGroupRequest& request) const {
     std::size_t bytes = 0;
     for (const NamedBytes& assignment : request.assignments)
         bytes += assignment.bytes.size();

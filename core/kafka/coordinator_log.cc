@@ -1,4 +1,4 @@
-#include "core/kafka/offset_log.h"
+#include "core/kafka/coordinator_log.h"
 
 #include "core/fiber/deadline.h"
 #include "core/kafka/offset_salvage.h"
@@ -17,7 +17,7 @@ Error not_open() {
 
 }  // namespace
 
-Result<void> OffsetLog::open(Fiber& fiber, Use use) {
+Result<void> CoordinatorLog::open(Fiber& fiber, Use use) {
     const auto lacks_topic = [&] { return use == Use::WRITE && topic_id() == TopicId(0); };
     if (is_open_ && !lacks_topic() && !rewinder_.has_work()) return {};
     const Mutex::Guard guard =
@@ -27,7 +27,7 @@ Result<void> OffsetLog::open(Fiber& fiber, Use use) {
     return rewind_offsets(fiber);
 }
 
-Result<void> OffsetLog::rewind_offsets(Fiber& fiber) {
+Result<void> CoordinatorLog::rewind_offsets(Fiber& fiber) {
     MORTAR_TRY(rewinder_.run(fiber, table_, [this](ByteSpan record) {
         const Stored stored = append(record);
         return stored.outcome() ? *stored.outcome() : Result<void>();
@@ -35,7 +35,7 @@ Result<void> OffsetLog::rewind_offsets(Fiber& fiber) {
     return is_open_ ? Result<void>() : not_open();
 }
 
-Result<void> OffsetLog::create(Fiber& fiber) {
+Result<void> CoordinatorLog::create(Fiber& fiber) {
     if (!parts_.metadata.catalog().features().kafka) {
         return make_error(ErrorCode::UPGRADE_REQUIRED,
                           "Kafka groups need storage format 3: run mortarmq cluster upgrade");
@@ -48,7 +48,7 @@ Result<void> OffsetLog::create(Fiber& fiber) {
     return parts_.keeper.wait_unless_failing(fiber, parts_.metadata.catalog().last_mutation());
 }
 
-Result<void> OffsetLog::load(Fiber& fiber) {
+Result<void> CoordinatorLog::load(Fiber& fiber) {
     if (parts_.metadata.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     OffsetReplay replay{TransactionTable(parts_.cluster_digest)};
     OffsetRewinder rewinder(parts_.env.log, parts_.view, parts_.forced_epoch);
@@ -85,7 +85,7 @@ Result<void> OffsetLog::load(Fiber& fiber) {
     return {};
 }
 
-Stored OffsetLog::append(ByteSpan record) {
+Stored CoordinatorLog::append(ByteSpan record) {
     if (!is_open_ || is_stopped_) return Stored::decided(not_open());
     PublishRequest request;
     request.topic_id = topic_id();
@@ -109,7 +109,7 @@ Stored OffsetLog::append(ByteSpan record) {
     return stored;
 }
 
-void OffsetLog::repair(Fiber& fiber) {
+void CoordinatorLog::repair(Fiber& fiber) {
     Partition* partition = parts_.partitions.find(key());
     if (partition == nullptr || !partition->is_quarantined()) return;
     may_lack_records_ = is_open_;
@@ -132,13 +132,13 @@ void OffsetLog::repair(Fiber& fiber) {
     }
 }
 
-bool OffsetLog::needs_compaction() const {
+bool CoordinatorLog::needs_compaction() const {
     if (is_open_ && may_lack_records_) return true;
     const std::size_t table_bytes = table_.size_bytes() + transactions_.size_bytes();
     return is_open_ && log_bytes_ > compaction_bytes_min_ + 2 * table_bytes;
 }
 
-Result<void> OffsetLog::compact(Fiber& fiber) {
+Result<void> CoordinatorLog::compact(Fiber& fiber) {
     const Sequence obsolete = MORTAR_TRY(parts_.view.range_of(key())).partition->end().last;
     const std::uint64_t obsolete_bytes = log_bytes_;
     const std::uint64_t load_count = load_count_;
@@ -154,7 +154,7 @@ Result<void> OffsetLog::compact(Fiber& fiber) {
 }
 
 // Commits go on meanwhile. Each id or group is restated as it is at that moment, so no later record takes anything back.
-Result<void> OffsetLog::restate_all(Fiber& fiber) {
+Result<void> CoordinatorLog::restate_all(Fiber& fiber) {
     std::uint64_t step_bytes = 0;
     for (auto at = transactions_.all().begin(); at != transactions_.all().end();) {
         const std::string id = at->first;
@@ -169,8 +169,8 @@ Result<void> OffsetLog::restate_all(Fiber& fiber) {
     return {};
 }
 
-Result<void> OffsetLog::restate(Fiber& fiber, const std::vector<ByteVector>& records,
-                                std::uint64_t& step_bytes) {
+Result<void> CoordinatorLog::restate(Fiber& fiber, const std::vector<ByteVector>& records,
+                                     std::uint64_t& step_bytes) {
     for (const ByteVector& record : records) {
         const Stored stored = append(record);
         if (stored.outcome()) MORTAR_TRY(*stored.outcome());

@@ -1,4 +1,4 @@
-#include "core/kafka/protocol.h"
+#include "core/kafka/error_codes.h"
 
 namespace mortar::kafka {
 namespace {

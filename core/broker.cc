@@ -471,7 +471,7 @@ void Broker::build_kafka() {
                                                            parts.links.get(), *parts.replica);
     NodeStorage& storage = parts.storage;
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
-    const kafka::Coordinator::Options groups{
+    const kafka::GroupOptions groups{
         config.group_members_max,
         parts.memory.kafka_group_bytes,
         options_.ledger_bytes_min / 16,

@@ -107,8 +107,8 @@ bool Call::has_group_right(Right right, std::string_view group, Coordinator& coo
     return permissions == nullptr ||
            (has_group_right(right, group) &&
             may_use_group(*permissions, group, coordinator.topics()) &&
-            check_group_without_topics(*permissions, group, coordinator.find_classic(group)) ==
-                Code::NONE);
+            check_group_without_topics(*permissions, group,
+                                       coordinator.groups().find_classic(group)) == Code::NONE);
 }
 
 FoundTopic Call::find_any_topic(std::string_view name) const {
@@ -163,17 +163,17 @@ Call::OpenedGroup Call::open_group(std::string_view group, Right right, Coordina
     OpenedGroup opened = open_coordinator(use);
     if (opened.code != Code::NONE) return opened;
     Coordinator& coordinator = *opened.coordinator;
-    coordinator.identify(group, member_id, access.principal().permissions);
-    coordinator.expel_intruders(group, node.rights_version);
+    coordinator.members().identify(group, member_id, access.principal().permissions);
+    coordinator.members().expel_intruders(group, node.rights_version);
     const Permissions* permissions = limits_on_groups(access, right);
     if (permissions == nullptr) return opened;
     const bool has_topics = may_use_group(*permissions, group, coordinator.topics());
     if (!access.require(has_topics, "use all topics of group", group).ok()) {
-        coordinator.expel(group, member_id);
+        coordinator.members().expel(group, member_id);
         return {Code::GROUP_AUTHORIZATION_FAILED};
     }
     const Code code =
-        check_group_without_topics(*permissions, group, coordinator.find_classic(group));
+        check_group_without_topics(*permissions, group, coordinator.groups().find_classic(group));
     (void)access.require(code != Code::GROUP_AUTHORIZATION_FAILED, "use another client's group",
                          group);
     return code == Code::NONE ? opened : OpenedGroup{code};

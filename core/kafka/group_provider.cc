@@ -16,7 +16,7 @@ constexpr Duration REPORT_PAUSE = microseconds(300);
 // Marks an imported offset until a commit replaces it. No cluster reaches this epoch, so OffsetFetch reports none.
 constexpr std::int32_t IMPORTED_OFFSET_EPOCH = INT32_MAX;
 
-using NamedGroup = Coordinator::Groups::value_type;
+using NamedGroup = GroupRegistry::Groups::value_type;
 using PartitionReports = std::map<PartitionKey, PartitionReport>;
 
 PartitionReports partitions_in_use(const Catalog& catalog,
@@ -60,7 +60,7 @@ GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup
     report.member_count = members.size();
     std::optional<TopicId> current;
     for (auto& [key, partition] :
-         partitions_in_use(catalog, members, term.coordinator.offsets_of(named.first))) {
+         partitions_in_use(catalog, members, term.coordinator.groups().offsets_of(named.first))) {
         if (std::exchange(current, key.topic_id) != key.topic_id)
             report.topics.push_back({catalog.find_topic(key.topic_id)->name});
         partition.partition = key.partition;
@@ -86,7 +86,7 @@ class GroupWalk {
             MORTAR_TRY(node_.env.scheduler.sleep_until(
                 fiber, deadline_after(node_.env.clock, REPORT_PAUSE)));
         }
-        const Coordinator::Groups& groups = *MORTAR_TRY(current_groups());
+        const GroupRegistry::Groups& groups = *MORTAR_TRY(current_groups());
         const auto found = last_name_ ? groups.upper_bound(*last_name_) : groups.begin();
         if (found == groups.end()) return NO_GROUP;
         last_name_ = found->first;
@@ -99,7 +99,7 @@ class GroupWalk {
         const NameStart start = parse_shown_name(shown);
         last_name_ = start.bytes;
         if (!start.is_cut) {
-            const Coordinator::Groups& groups = *MORTAR_TRY(current_groups());
+            const GroupRegistry::Groups& groups = *MORTAR_TRY(current_groups());
             const auto found = groups.find(start.bytes);
             return found == groups.end() ? NO_GROUP : &*found;
         }
@@ -121,11 +121,11 @@ class GroupWalk {
   private:
     static constexpr const NamedGroup* NO_GROUP = nullptr;
 
-    Result<const Coordinator::Groups*> current_groups() {
+    Result<const GroupRegistry::Groups*> current_groups() {
         term_ = MORTAR_TRY(terms_.enter()).get();
         if (term_->leader_epoch != leader_epoch_)
             return make_error(ErrorCode::QUORUM_LOST, "a new term has begun");
-        return &term_->coordinator.groups();
+        return &term_->coordinator.groups().all();
     }
 
     const NodeParts& node_;
@@ -230,7 +230,8 @@ Result<void> KafkaGroupProvider::seek(Fiber& fiber, const GroupReport& group,
     MORTAR_TRY(
         term->view.wait_for_readable_ends(fiber, target.topic_id, partitions_of(target.positions)));
     MORTAR_TRY(open_groups(fiber, term->coordinator));
-    if (term->coordinator.find(group.raw_name) == nullptr) return no_kafka_group();
+    if (term->coordinator.groups().find_protocol(group.raw_name) == nullptr)
+        return no_kafka_group();
     const MutationId created_by = MORTAR_TRY(term->view.find(target.topic_id))->created_by;
     Offsets offsets;
     for (const ReadPosition& position : target.positions) {
@@ -241,13 +242,14 @@ Result<void> KafkaGroupProvider::seek(Fiber& fiber, const GroupReport& group,
     MemberClaim administrator;
     administrator.group = group.raw_name;
     administrator.generation = -1;
-    return outcome_of_change(term->coordinator.commit(fiber, administrator, std::move(offsets)));
+    return outcome_of_change(
+        term->coordinator.offsets().commit(fiber, administrator, std::move(offsets)));
 }
 
 Result<void> KafkaGroupProvider::remove(Fiber& fiber, const GroupReport& group) {
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
     MORTAR_TRY(open_groups(fiber, term->coordinator));
-    return outcome_of_change(term->coordinator.delete_group(fiber, group.raw_name));
+    return outcome_of_change(term->coordinator.offsets().delete_group(fiber, group.raw_name));
 }
 
 Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport& group) {
@@ -257,13 +259,13 @@ Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport&
     MORTAR_TRY(group.check());
     if (!may_import_into(group, coordinator, node_.metadata.catalog()))
         return make_error(ErrorCode::NOT_AUTHORIZED, "the token may not use that group");
-    const GroupProtocol* present = coordinator.find(group.name);
+    const GroupProtocol* present = coordinator.groups().find_protocol(group.name);
     const bool is_used_here = present != nullptr && present->summary().generation > 0;
-    const Offsets* known = coordinator.offsets_of(group.name);
+    const Offsets* known = coordinator.groups().offsets_of(group.name);
     if (group.deletes) {
         std::vector<PartitionKey> keys;
         if (known != nullptr && !is_used_here) keys = imported_keys(group, *known);
-        return outcome_of_change(coordinator.delete_offsets(fiber, group.name, keys));
+        return outcome_of_change(coordinator.offsets().delete_offsets(fiber, group.name, keys));
     }
     Offsets offsets;
     for (const auto& [key, offset, metadata] : group.offsets) {
@@ -279,17 +281,19 @@ Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport&
         }
         offsets[key] = std::move(next);
     }
-    if (offsets.empty()) return outcome_of_change(coordinator.wait_until_committed(fiber));
+    if (offsets.empty())
+        return outcome_of_change(coordinator.offsets().wait_until_committed(fiber));
     MemberClaim administrator;
     administrator.group = group.name;
     administrator.generation = -1;
-    return outcome_of_change(coordinator.commit(fiber, administrator, std::move(offsets)));
+    return outcome_of_change(
+        coordinator.offsets().commit(fiber, administrator, std::move(offsets)));
 }
 
 std::optional<std::uint64_t> KafkaGroupProvider::free_bytes() const {
     const Result<std::shared_ptr<Term>> term = terms_.enter();
     if (!term.ok()) return std::nullopt;
-    return (*term)->coordinator.memory().free_bytes_for_new_groups();
+    return (*term)->coordinator.groups().memory().free_bytes_for_new_groups();
 }
 
 std::optional<TransactionReport> KafkaGroupProvider::find_transaction(

@@ -36,7 +36,7 @@ DescribeGroupsResponse::Group describe_named_group(const Call& call, std::string
     const auto [code, coordinator] = call.open_group(name, Right::SEE);
     DescribeGroupsResponse::Group described{std::string(name), {code}};
     if (code != Code::NONE) return described;
-    const ClassicGroup* group = coordinator->find_classic(name);
+    const ClassicGroup* group = coordinator->groups().find_classic(name);
     described.state = group == nullptr ? "Dead" : group->summary().state;
     if (group == nullptr && call.version >= 6) {
         described.status = {Code::GROUP_ID_NOT_FOUND, "there is no classic group of that name"};
@@ -61,14 +61,15 @@ Code delete_group(Call& call, std::string_view name) {
     const auto [code, coordinator] = call.open_group(name, Right::DELETE);
     if (code != Code::NONE) return code;
     // A token has that right through the topics.
-    if (const Offsets* offsets = call.user() == nullptr ? coordinator->offsets_of(name) : nullptr) {
+    if (const Offsets* offsets =
+            call.user() == nullptr ? coordinator->groups().offsets_of(name) : nullptr) {
         for (const auto& offset : *offsets) {
             const Topic* topic = topic_of(offset, call.node.catalog());
             if (topic != nullptr && !call.require(Right::DELETE, topic->name))
                 return Code::GROUP_AUTHORIZATION_FAILED;
         }
     }
-    const Code deleted = coordinator->delete_group(call.fiber, name);
+    const Code deleted = coordinator->offsets().delete_group(call.fiber, name);
     if (deleted == Code::NONE) call.access.audit("delete Kafka group", name, nullptr);
     return deleted;
 }
@@ -82,14 +83,14 @@ JoinGroupResponse serve(Call& call, const JoinGroupRequest& request) {
         !may_join(call, request.group, subscription_of(request), *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code != Code::NONE) return {code, std::string(request.member.member_id)};
-    return coordinator->join(call.fiber, request,
-                             {.new_member_id = "",
-                              .client_id = call.client_id,
-                              .host = call.host,
-                              .takes_id_first = call.version >= 4,
-                              .permissions = call.access.principal().permissions,
-                              .can_skip_assignment = call.version >= 9},
-                             call.access.principal().token_id.value);
+    return coordinator->members().join(call.fiber, request,
+                                       {.new_member_id = "",
+                                        .client_id = call.client_id,
+                                        .host = call.host,
+                                        .takes_id_first = call.version >= 4,
+                                        .permissions = call.access.principal().permissions,
+                                        .can_skip_assignment = call.version >= 9},
+                                       call.access.principal().token_id.value);
 }
 
 SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {
@@ -97,8 +98,8 @@ SyncGroupResponse serve(Call& call, const SyncGroupRequest& request) {
         return {Code::INCONSISTENT_GROUP_PROTOCOL};
     const auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
-    SyncGroupResponse result =
-        code == Code::NONE ? coordinator->sync(call.fiber, request) : SyncGroupResponse{code};
+    SyncGroupResponse result = code == Code::NONE ? coordinator->members().sync(call.fiber, request)
+                                                  : SyncGroupResponse{code};
     if (result.code == Code::NONE) call.member_of = request.claim.group;
     // The Java client takes that code as fatal here, and in a heartbeat.
     if (result.code == Code::COORDINATOR_LOAD_IN_PROGRESS)
@@ -110,22 +111,23 @@ HeartbeatResponse serve(Call& call, const HeartbeatRequest& request) {
     auto [code, coordinator] =
         open_for_member(call, request.claim.group, request.claim.member.member_id);
     if (code == Code::COORDINATOR_LOAD_IN_PROGRESS) code = Code::COORDINATOR_NOT_AVAILABLE;
-    if (code == Code::NONE) code = coordinator->heartbeat(request.claim);
+    if (code == Code::NONE) code = coordinator->members().heartbeat(request.claim);
     if (code == Code::NONE) call.member_of = request.claim.group;
     return {code};
 }
 
 LeaveGroupResponse serve(Call& call, const LeaveGroupRequest& request) {
     const auto [code, coordinator] = open_for_member(call, request.group);
-    const bool is_modern = code == Code::NONE && coordinator->find_modern(request.group) != nullptr;
+    const bool is_modern =
+        code == Code::NONE && coordinator->groups().find_modern(request.group) != nullptr;
     const std::vector<Code> codes =
-        code == Code::NONE ? coordinator->leave(request) : std::vector<Code>();
+        code == Code::NONE ? coordinator->members().leave(request) : std::vector<Code>();
     call.member_of = "";
     // The last member's departure is stored, and in a modern group each one.
     // Otherwise a new leader would bring it back, and refuse to move or delete the group.
     if (std::ranges::count(codes, Code::NONE) > 0 &&
-        (is_modern || coordinator->find(request.group)->is_empty())) {
-        const Code departed = coordinator->wait_until_saved(call.fiber, request.group);
+        (is_modern || coordinator->groups().find_protocol(request.group)->is_empty())) {
+        const Code departed = coordinator->groups().wait_until_saved(call.fiber, request.group);
         if (departed != Code::NONE) return {departed};
     }
     LeaveGroupResponse response{code};
@@ -153,7 +155,7 @@ ListGroupsResponse serve(Call& call, const ListGroupsRequest& request) {
     if (code == Code::NONE) {
         const auto has_state = filter_of(request.states);
         const auto has_type = filter_of(request.types);
-        for (const auto& group : coordinator->groups()) {
+        for (const auto& group : coordinator->groups().all()) {
             const GroupProtocol::Summary summary = group.second.group->summary();
             if (!has_state(summary.state) || !has_type(summary.type)) continue;
             if (call.access.may(Right::SEE, ResourceKind::CLUSTER) ||

@@ -50,7 +50,7 @@ Status check_subscribed_names(const Call& call, const ConsumerGroupHeartbeatRequ
 // Empty for a client that joins, leaves, or is no member.
 Subscription known_subscription(const Coordinator& coordinator,
                                 const ConsumerGroupHeartbeatRequest& request) {
-    const ModernGroup* group = coordinator.find_modern(request.group);
+    const ModernGroup* group = coordinator.groups().find_modern(request.group);
     const ModernMember* member =
         group == nullptr ? nullptr : group->find_member(request.member.member_id);
     return member == nullptr || request.member_epoch <= JOIN_EPOCH ? Subscription()
@@ -59,7 +59,8 @@ Subscription known_subscription(const Coordinator& coordinator,
 
 Result<void> search_topics(const Call& call, Coordinator& coordinator, TopicPattern& pattern) {
     Env& env = call.node.env;
-    const Mutex::Guard turn = MORTAR_TRY(coordinator.await_pattern_turn(call.fiber));
+    const Mutex::Guard turn =
+        MORTAR_TRY(coordinator.modern_members().await_pattern_turn(call.fiber));
     const MonoTime deadline = env.clock.now() + PATTERN_SEARCH_TIME_MAX;
     return pattern.search(call.node.catalog(), [&] {
         env.scheduler.yield_if_due(call.fiber);
@@ -97,12 +98,13 @@ ConsumerGroupHeartbeatResponse pass_heartbeat(const Call& call, Coordinator& coo
                             (request.member_epoch > JOIN_EPOCH && wanted != known);
     if (subscribes && !may_join(call, request.group, wanted.native_names(), coordinator))
         return {{Code::GROUP_AUTHORIZATION_FAILED}};
-    return coordinator.heartbeat(call.fiber, request, std::move(wanted),
-                                 {.new_member_id = "",
-                                  .client_id = call.client_id,
-                                  .host = call.host,
-                                  .permissions = call.access.principal().permissions},
-                                 call.access.principal().token_id.value);
+    return coordinator.modern_members().heartbeat(
+        call.fiber, request, std::move(wanted),
+        {.new_member_id = "",
+         .client_id = call.client_id,
+         .host = call.host,
+         .permissions = call.access.principal().permissions},
+        call.access.principal().token_id.value);
 }
 
 ConsumerGroupDescribeResponse::Member describe_modern_member(const Call& call,
@@ -138,7 +140,7 @@ ConsumerGroupDescribeResponse::Group describe_modern_group(const Call& call, std
     if (name.empty()) return {"", {Code::INVALID_GROUP_ID}};
     const auto [code, coordinator] = call.open_group(name, Right::SEE);
     if (code != Code::NONE) return {std::string(name), {code}};
-    const ModernGroup* group = coordinator->find_modern(name);
+    const ModernGroup* group = coordinator->groups().find_modern(name);
     // Clients then ask with DescribeGroups.
     if (group == nullptr)
         return {std::string(name),
@@ -183,8 +185,9 @@ ConsumerGroupHeartbeatResponse serve(Call& call, const ConsumerGroupHeartbeatReq
         opened = open();
         if (opened.code != Code::NONE) return {{opened.code}};
     }
-    if (opened.coordinator->is_large(request.group)) {
-        const Result<void> turn = opened.coordinator->await_heartbeat_turn(call.fiber);
+    if (opened.coordinator->modern_members().is_large(request.group)) {
+        const Result<void> turn =
+            opened.coordinator->modern_members().await_heartbeat_turn(call.fiber);
         if (!turn.ok()) return {{coordinator_code(turn.error())}};
         opened = open();
         if (opened.code != Code::NONE) return {{opened.code}};

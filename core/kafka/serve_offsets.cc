@@ -211,10 +211,11 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
                                          bool requires_stable, CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
     if (const ModernGroup* modern =
-            code == Code::NONE ? coordinator->find_modern(group.name) : nullptr)
+            code == Code::NONE ? coordinator->groups().find_modern(group.name) : nullptr)
         code = modern->check_fetch(group.member_id.value_or(""), group.member_epoch);
     const Offsets none;
-    const Offsets* stored = code == Code::NONE ? coordinator->offsets_of(group.name) : nullptr;
+    const Offsets* stored =
+        code == Code::NONE ? coordinator->groups().offsets_of(group.name) : nullptr;
     const Offsets& offsets = stored == nullptr ? none : *stored;
     OffsetsByTopic found =
         group.topics ? named_offsets(call, offsets, *group.topics) : all_offsets(call, offsets);
@@ -222,7 +223,7 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
         mark_unstable(found, coordinator->log().transactions().unstable_offsets(group.name));
     if (code == Code::NONE && !memory.claim(memory_of(found)))
         code = Code::COORDINATOR_LOAD_IN_PROGRESS;
-    if (code == Code::NONE) code = coordinator->wait_until_committed(call.fiber);
+    if (code == Code::NONE) code = coordinator->offsets().wait_until_committed(call.fiber);
     // Older Java clients take that code as fatal here.
     if (code == Code::COORDINATOR_NOT_AVAILABLE) code = Code::COORDINATOR_LOAD_IN_PROGRESS;
     OffsetFetchResponse::Group result{std::string(group.name), code};
@@ -247,9 +248,9 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
 
 // Nothing if a subscription cannot be read.
 std::optional<TopicNames> subscribed_topics(const Coordinator& coordinator, std::string_view name) {
-    if (const ModernGroup* modern = coordinator.find_modern(name))
+    if (const ModernGroup* modern = coordinator.groups().find_modern(name))
         return modern->subscribed_topics();
-    const Membership& membership = coordinator.find_classic(name)->membership();
+    const Membership& membership = coordinator.groups().find_classic(name)->membership();
     TopicNames topics;
     for (const auto& [member_id, member] : membership.members) {
         Reader in(member.metadata_for(membership.protocol));
@@ -262,8 +263,8 @@ std::optional<TopicNames> subscribed_topics(const Coordinator& coordinator, std:
 }
 
 Code check_offset_deletion(const Coordinator& coordinator, std::string_view name) {
-    if (coordinator.find_modern(name) != nullptr) return Code::NONE;
-    const ClassicGroup* group = coordinator.find_classic(name);
+    if (coordinator.groups().find_modern(name) != nullptr) return Code::NONE;
+    const ClassicGroup* group = coordinator.groups().find_classic(name);
     if (group == nullptr) return Code::GROUP_ID_NOT_FOUND;
     const Membership& membership = group->membership();
     return membership.members.empty() || membership.protocol_type == "consumer"
@@ -272,7 +273,7 @@ Code check_offset_deletion(const Coordinator& coordinator, std::string_view name
 }
 
 bool is_modern_member(const Coordinator& coordinator, const MemberClaim& claim) {
-    const ModernGroup* group = coordinator.find_modern(claim.group);
+    const ModernGroup* group = coordinator.groups().find_modern(claim.group);
     const ModernMember* member =
         group == nullptr ? nullptr : group->find_member(claim.member.member_id);
     return member != nullptr && !member->is_classic();
@@ -315,14 +316,14 @@ OffsetCommitResponse serve(Call& call, const OffsetCommitRequest& request) {
     if (code == Code::NONE && !may_commit(call, request.claim, topics, *coordinator))
         code = Code::GROUP_AUTHORIZATION_FAILED;
     if (code == Code::NONE && call.version >= 9 && request.claim.generation >= 0 &&
-        coordinator->find(request.claim.group) == nullptr)
+        coordinator->groups().find_protocol(request.claim.group) == nullptr)
         code = Code::GROUP_ID_NOT_FOUND;
     if (code == Code::NONE && call.version < 9 && is_modern_member(*coordinator, request.claim))
         code = Code::UNSUPPORTED_VERSION;
-    const Code stored = code == Code::NONE
-                            ? coordinator->commit(call.fiber, request.claim, std::move(offsets),
-                                                  call.access.principal().token_id.value)
-                            : code;
+    const Code stored = code == Code::NONE ? coordinator->offsets().commit(
+                                                 call.fiber, request.claim, std::move(offsets),
+                                                 call.access.principal().token_id.value)
+                                           : code;
     return {codes_by_topic(request.topics, &OffsetCommitRequest::Partition::index, codes, stored)};
 }
 
@@ -369,7 +370,7 @@ OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request) {
                 if (refusal == Code::NONE) keys.push_back(topic.key(index));
             }
         }
-        code = coordinator->delete_offsets(call.fiber, request.group, keys);
+        code = coordinator->offsets().delete_offsets(call.fiber, request.group, keys);
         if (code == Code::NONE && !keys.empty())
             call.access.audit("delete Kafka offsets", request.group, nullptr);
     }

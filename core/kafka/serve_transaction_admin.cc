@@ -50,7 +50,8 @@ ListTransactionsResponse list_matching_transactions(const Call& call,
                                                     const ListTransactionsRequest& request) {
     const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
     if (!term.ok()) return list_transactions(call, request);
-    const Result<Mutex::Guard> turn = (*term)->coordinator.await_pattern_turn(call.fiber);
+    const Result<Mutex::Guard> turn =
+        (*term)->coordinator.modern_members().await_pattern_turn(call.fiber);
     if (!turn.ok()) return {Code::COORDINATOR_LOAD_IN_PROGRESS};
     const Result<Regex> regex = Regex::compile(request.pattern);
     if (!regex.ok()) return {Code::INVALID_REGULAR_EXPRESSION};

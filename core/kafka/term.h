@@ -23,7 +23,7 @@ struct NodeParts {
 };
 
 struct TermOptions {
-    Coordinator::Options groups;
+    GroupOptions groups;
     TransactionOptions transactions;
     std::uint64_t node_index = 0;  // among the cluster's nodes
     // As in OffsetRewinder. Null on a single node.

@@ -161,7 +161,7 @@ Code TransactionCoordinator::add_offsets(Fiber& fiber, const ProducerClaim& clai
     if (joining == Joining::EXPLICIT && !transaction.participants.groups.contains(member.group))
         return Code::INVALID_TXN_STATE;
     const Code allowed =
-        groups_.prepare_transactional_commit(member, offsets, transaction.token_id);
+        groups_.offsets().prepare_transactional_commit(member, offsets, transaction.token_id);
     if (allowed != Code::NONE) return allowed;
     Participants added;
     added.groups.emplace(member.group, std::move(offsets));

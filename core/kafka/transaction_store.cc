@@ -50,8 +50,8 @@ void TransactionStore::adopt_table() {
 Stored TransactionStore::replace(std::string_view id, Transaction next) {
     next.age_ms = next.is_ending() ? static_cast<std::uint64_t>(age_of(id).to_ms()) : 0;
     Stored stored = next.state == Transaction::State::COMMITTING
-                        ? groups_.append_commit(table().commit_record(id, next),
-                                                next.participants.groups, next.token_id)
+                        ? groups_.offsets().append_commit(table().commit_record(id, next),
+                                                          next.participants.groups, next.token_id)
                         : log_.append(table().state_record(id, next));
     if (!stored.outcome()) on_new_state(id, stored);
     return stored;

@@ -18,7 +18,7 @@ endforeach()
 
 # tests/process/lint/core_symbols.allow permits certain symbols in these object files only.
 mortar_compile_alone(core/http/http_request.cc core/base/assert.cc core/base/hash.cc core/ledger/cursor.cc
-  core/ledger/portable_bitmap.cc core/env/fiber.cc core/batch/compression.cc core/batch/decompression.cc core/kafka/regex.cc)
+  core/ledger/portable_bitmap.cc core/env/fiber.cc core/batch/compression.cc core/batch/decompression.cc core/kafka/protocol/regex.cc)
 # A C program links these two without the C++ runtime.
 mortar_compile_alone(core/mqtt/client.cc core/mqtt/packet.cc)
 

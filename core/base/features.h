@@ -41,7 +41,7 @@ struct Features {
 
     // One record may cover many sequences: a whole batch, or a gap (core/log/record.h).
     bool stored_batches = format >= 4;
-    // Kafka clients get leader epochs (core/kafka/leader_epochs.h), and a restore skips some.
+    // Kafka clients get leader epochs (core/kafka/server/leader_epochs.h), and a restore skips some.
     bool kafka_leader_epochs = format >= 4;
     // A topic keeps the settings that it was given, by name.
     bool topic_settings = format >= 4;
@@ -49,7 +49,7 @@ struct Features {
     bool kafka_users = format >= 4;
     // A group records since when it has had no member.
     bool group_ages = format >= 4;
-    // Kafka groups may use group.protocol=consumer (core/kafka/modern_group.h).
+    // Kafka groups may use group.protocol=consumer (core/kafka/groups/modern_group.h).
     bool modern_groups = format >= 4;
     // A native producer may copy a Kafka record with its timestamp, nulls and long key.
     bool kafka_copies = format >= 4;

@@ -1,5 +1,5 @@
 // KafkaEvidence is what the records of $kafka.offsets prove about other logs: how far they have reached, and how their
-// transactions ended. It matters once a log has lost records. core/kafka/offset_replay.h feeds it, in the order of the records.
+// transactions ended. It matters once a log has lost records. core/kafka/store/offset_replay.h feeds it, in the order of the records.
 // Memory: about that of the decisions that it was fed.
 #pragma once
 

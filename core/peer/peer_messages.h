@@ -166,7 +166,7 @@ struct Settings {
 // v5, on a dialed connection of lane CONTROL, only from a node with a Kafka listener.
 struct Kafka {
     ByteSpan address;  // of that listener, once after the handshake; or empty
-    ByteSpan call;     // to the leader, or its response (core/kafka/controller.h); or empty
+    ByteSpan call;     // to the leader, or its response (core/kafka/server/controller.h); or empty
 };
 
 // An election that was won (core/replica/term_history.h).

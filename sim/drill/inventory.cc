@@ -4,7 +4,7 @@
 
 #include <tuple>
 
-#include "core/kafka/transaction_table.h"
+#include "core/kafka/store/transaction_table.h"
 #include "core/meta/kafka_group_record.h"
 #include "sim/base/phases.h"
 

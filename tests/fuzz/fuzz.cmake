@@ -5,10 +5,10 @@ set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefi
 
 # Instrumented code is slow to compile, so this holds only the decoders and what they link to.
 file(GLOB BATCH_SOURCES CONFIGURE_DEPENDS core/batch/*.cc)
-add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/kafka/apis.cc core/kafka/consumer_payload.cc
-  core/kafka/fields.cc core/kafka/group_table.cc core/kafka/membership.cc core/kafka/message_codec.cc
-  core/kafka/modern_membership.cc core/meta/kafka_offset_records.cc core/kafka/requests.cc core/kafka/scram.cc
-  core/kafka/topic_names.cc core/kafka/unpacked_batch.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/abort_list.cc
+add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/kafka/protocol/apis.cc core/kafka/protocol/consumer_payload.cc
+  core/kafka/protocol/fields.cc core/kafka/store/group_table.cc core/kafka/groups/membership.cc core/kafka/protocol/message_codec.cc
+  core/kafka/groups/modern_membership.cc core/meta/kafka_offset_records.cc core/kafka/protocol/requests.cc core/kafka/protocol/scram.cc
+  core/kafka/protocol/topic_names.cc core/kafka/protocol/unpacked_batch.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/abort_list.cc
   core/partition/batch_window.cc core/partition/producer_window.cc core/partition/sequence_window.cc
   core/partition/transaction_index.cc core/produce/publish_request.cc core/replica/replicated_log.cc core/replica/stamp_file.cc)
 target_compile_options(mortar_fuzzed PUBLIC ${FUZZ_OPTIONS})

@@ -3,7 +3,7 @@
 
 #include "core/batch/kafka_rewrite.h"
 #include "core/batch/snappy_block.h"
-#include "core/kafka/unpacked_batch.h"
+#include "core/kafka/protocol/unpacked_batch.h"
 #include "tests/unit/kafka/batches.h"
 
 namespace {

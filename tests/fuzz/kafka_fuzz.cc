@@ -3,10 +3,10 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "core/kafka/consumer_payload.h"
-#include "core/kafka/group_table.h"
-#include "core/kafka/modern_membership.h"
-#include "core/kafka/requests.h"
+#include "core/kafka/groups/modern_membership.h"
+#include "core/kafka/protocol/consumer_payload.h"
+#include "core/kafka/protocol/requests.h"
+#include "core/kafka/store/group_table.h"
 #include "tests/unit/kafka/random_message.h"
 
 namespace {

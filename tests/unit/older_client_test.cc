@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "core/kafka/transaction_table.h"
+#include "core/kafka/store/transaction_table.h"
 #include "core/log/record.h"
 
 namespace mortar::backup::older_client_test {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every version of every API in core/kafka/apis.def, against Kafka's own message classes. usage: round_trip_test.py BIN KAFKA_MESSAGES"""
+"""Every version of every API in core/kafka/protocol/apis.def, against Kafka's own message classes. usage: round_trip_test.py BIN KAFKA_MESSAGES"""
 
 import sys
 from pathlib import Path

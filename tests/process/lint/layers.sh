@@ -56,7 +56,7 @@ code_of() {
 includes_against_order() {
     # shellcheck disable=SC2046
     code_of $(files_in "$1") | awk -v top="$1" -v order="$2" '
-        function part_of(path,    step) { return split(path, step, "/") > 2 ? step[2] : "." }
+        function part_of(path,    step) { return split(substr(path, length(top) + 2), step, "/") > 1 ? step[1] : "." }
         BEGIN { for (i = split(order, name, " "); i > 0; --i) rank[name[i]] = i }
         $0 ~ "#[[:space:]]*include[[:space:]]*\"" top "/" {
             split($0, place, ":"); split($0, quoted, "\"")
@@ -95,6 +95,8 @@ report "core parts include only leftward" < <(printf '%s\n' "$core_code" | awk '
         # What is to the right of wire does not use the client library, nor the library the broker.
         if (to == "client" && file !~ /^backup\/copier[.]/) print
     }')
+
+report "kafka parts include only leftward" < <(includes_against_order core/kafka "protocol store groups transactions server")
 
 # Publishing and reading serve any protocol. Of wire/ they may name only what records store: headers, envelopes and their limits.
 protocol_free=$(printf '%s\n' "$core_code" | grep -E '^core/(batch|partition|produce|read|retention)/')

@@ -1,4 +1,4 @@
-#include "core/kafka/assignors.h"
+#include "core/kafka/groups/assignors.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "core/kafka/producer_ids.h"
+#include "core/kafka/transactions/producer_ids.h"
 #include "core/partition/batch_window.h"
 #include "core/partition/uncommitted_batches.h"
 

@@ -1,6 +1,6 @@
 // The listener on three simulated nodes, where time is exact. Node 0 leads.
 #include "core/fiber/deadline.h"
-#include "core/kafka/requests.h"
+#include "core/kafka/protocol/requests.h"
 #include "tests/unit/cluster_world.h"
 #include "tests/unit/kafka/batches.h"
 

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "core/kafka/requests.h"
+#include "core/kafka/protocol/requests.h"
 #include "tests/unit/kafka/random_message.h"
 
 namespace mortar::kafka::message_codec_test {

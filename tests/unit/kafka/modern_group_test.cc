@@ -1,9 +1,9 @@
 // What the simulator's model does not reach: limits, the size of records, and damaged state.
-#include "core/kafka/modern_group.h"
+#include "core/kafka/groups/modern_group.h"
 
 #include <gtest/gtest.h>
 
-#include "core/kafka/group_memory.h"
+#include "core/kafka/groups/group_memory.h"
 
 namespace mortar::kafka::modern_group_test {
 

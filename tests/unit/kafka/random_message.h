@@ -4,8 +4,8 @@
 #include <deque>
 #include <random>
 
-#include "core/kafka/apis.h"
-#include "core/kafka/fields.h"
+#include "core/kafka/protocol/apis.h"
+#include "core/kafka/protocol/fields.h"
 
 namespace mortar::testing {
 

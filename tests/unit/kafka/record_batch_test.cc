@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "core/kafka/topic_names.h"
-#include "core/kafka/unpacked_batch.h"
+#include "core/kafka/protocol/topic_names.h"
+#include "core/kafka/protocol/unpacked_batch.h"
 #include "tests/unit/kafka/batches.h"
 
 namespace mortar::kafka::record_batch_test {

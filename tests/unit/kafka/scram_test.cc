@@ -1,4 +1,4 @@
-#include "core/kafka/scram.h"
+#include "core/kafka/protocol/scram.h"
 
 #include <gtest/gtest.h>
 

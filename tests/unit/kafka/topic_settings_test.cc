@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
 #include "core/base/hash.h"
-#include "core/kafka/controller_calls.h"
-#include "core/kafka/record_rules.h"
+#include "core/kafka/protocol/record_rules.h"
+#include "core/kafka/server/controller_calls.h"
 #include "core/meta/catalog.h"
 #include "core/service/setting_changes.h"
 #include "core/service/setting_definitions.h"

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "core/kafka/transaction_table.h"
+#include "core/kafka/store/transaction_table.h"
 
 namespace mortar::kafka::transaction_test {
 

@@ -8,7 +8,7 @@
 #include <cstring>
 
 #include "core/fiber/deadline.h"
-#include "core/kafka/topic_names.h"
+#include "core/kafka/protocol/topic_names.h"
 #include "tools/programs/cli/format.h"
 #include "tools/programs/cli/message_json.h"
 #include "tools/programs/cli/metadata.h"

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "core/kafka/topic_names.h"
+#include "core/kafka/protocol/topic_names.h"
 #include "core/service/setting_definitions.h"
 #include "tools/programs/cli/text.h"
 

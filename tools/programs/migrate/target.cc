@@ -1,6 +1,6 @@
 #include "tools/programs/migrate/target.h"
 
-#include "core/kafka/topic_names.h"
+#include "core/kafka/protocol/topic_names.h"
 #include "io-real/threads.h"
 
 namespace mortar::migrate {

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "core/kafka/offset_replay.h"
+#include "core/kafka/store/offset_replay.h"
 #include "core/log/journal_recovery.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"

@@ -4,7 +4,7 @@
 #include <iostream>
 
 #include "core/base/hash.h"
-#include "core/kafka/apis.h"
+#include "core/kafka/protocol/apis.h"
 #include "tests/unit/kafka/random_message.h"
 
 namespace mortar::kafka {

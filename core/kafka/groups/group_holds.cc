@@ -1,0 +1,132 @@
+#include "core/kafka/groups/group_holds.h"
+
+#include <algorithm>
+
+#include "core/kafka/protocol/shown_name.h"
+
+namespace mortar::kafka {
+
+void GroupHolds::on_fetched(PartitionKey key, Sequence first, Sequence last) {
+    const Topic* topic = catalog().find_topic(key.topic_id);
+    if (topic == nullptr) return;
+    Sequence& fetched = fetched_[key];
+    fetched = std::max(fetched, topic->retention.settled_through(key.partition.value));
+    if (first <= fetched.next()) fetched = std::max(fetched, last);
+    if (fetched_.size() <= 2 * pruned_count_) return;
+    std::erase_if(fetched_, [this](const auto& each) {
+        return catalog().find_topic(each.first.topic_id) == nullptr;
+    });
+    pruned_count_ = fetched_.size();
+}
+
+void GroupHolds::mark_read_from_start(std::string_view group, Offsets& offsets) const {
+    for (auto& [key, committed] : offsets) {
+        const CommittedOffset* known = find_offset(group, key);
+        if (known != nullptr && known->lowest_offset == 0) continue;
+        const auto fetched = fetched_.find(key);
+        if (fetched != fetched_.end() &&
+            std::cmp_less_equal(committed.offset, fetched->second.value))
+            committed.lowest_offset = 0;
+    }
+}
+
+GroupHolds::Released GroupHolds::released_by(std::string_view group, const Offsets& offsets) const {
+    Released released;
+    for (const auto& [key, committed] : offsets)
+        released.emplace_hint(released.end(), key, settled_by(group, key).through);
+    return released;
+}
+
+GroupHolds::Released GroupHolds::released_by(std::string_view group) const {
+    Released released;
+    const StoredGroup* stored = parts_.log.table().find(group);
+    if (stored == nullptr) return released;
+    for (const Offsets::value_type& offset : stored->offsets) {
+        const Topic* topic = topic_of(offset, catalog());
+        if (topic == nullptr || released.contains(offset.first)) continue;
+        for (PartitionIndex at(0); at.value < topic->partition_count; at = at.next())
+            released[{topic->topic_id, at}] = settled_by(group, {topic->topic_id, at}).through;
+    }
+    return released;
+}
+
+void GroupHolds::hold_until(const Stored& stored, std::string_view group, Released before) {
+    drop_stored();
+    if (!stored.outcome()) replaced_.push_back({stored, std::string(group), std::move(before)});
+}
+
+// After a failure the offsets are loaded again, and nothing is released meanwhile.
+void GroupHolds::drop_stored() {
+    while (!replaced_.empty() && replaced_.front().stored.outcome())
+        replaced_.pop_front();
+}
+
+std::optional<std::vector<KafkaGroups::Progress>> GroupHolds::progress_in(const Topic& topic) {
+    std::vector<Progress> partitions;
+    if (catalog().kafka_offsets_topic() == TopicId(0)) return partitions;
+    if (!parts_.is_loaded()) {
+        revisits_.insert(topic.topic_id);
+        return std::nullopt;
+    }
+    const auto hold = [&](std::string_view group, PartitionIndex partition, Sequence released) {
+        partitions.resize(topic.partition_count);
+        Progress& progress = partitions.at(partition.value);
+        if (released >= progress.released) return;
+        progress.released = released;
+        progress.slowest_group = shown_name(group).append(KAFKA_GROUP_SUFFIX);
+    };
+    for (const std::string_view group : parts_.topics.groups_of(topic.topic_id)) {
+        for (PartitionIndex at(0); at.value < topic.partition_count; at = at.next()) {
+            const SettledRange settled = settled_by(group, {topic.topic_id, at});
+            hold(group, at, settled.through);
+            if (settled.through > settled.start_after)
+                partitions[at.value].settled.push_back(settled);
+        }
+    }
+    drop_stored();
+    for (const Replaced& replaced : replaced_) {
+        for (auto at = replaced.before.lower_bound({topic.topic_id, PartitionIndex(0)});
+             at != replaced.before.end() && at->first.topic_id == topic.topic_id; ++at) {
+            hold(replaced.group, at->first.partition, at->second);
+            revisits_.insert(topic.topic_id);
+        }
+    }
+    return partitions;
+}
+
+const CommittedOffset* GroupHolds::find_offset(std::string_view group, PartitionKey key) const {
+    const StoredGroup* stored = parts_.log.table().find(group);
+    if (stored == nullptr) return nullptr;
+    const auto found = stored->offsets.find(key);
+    return found == stored->offsets.end() ? nullptr : &found->second;
+}
+
+// An offset equals the sequence of the message before it.
+SettledRange GroupHolds::settled_by(std::string_view group, PartitionKey key) const {
+    const CommittedOffset* committed = find_offset(group, key);
+    if (committed == nullptr || committed->offset < 0) return {};
+    const Sequence through(static_cast<std::uint64_t>(committed->offset));
+    const Result<TopicView::Range> range = parts_.view.range_of(key);
+    // A consumer whose offset is beyond the end may start again at the beginning.
+    if (!range.ok() || through > range->partition->end().last) return {};
+    return {Sequence(static_cast<std::uint64_t>(committed->lowest_offset)),
+            std::min(through, range->last)};
+}
+
+std::vector<TopicId> GroupHolds::take_changed_topics() {
+    std::set<TopicId> changed = parts_.topics.take_changed_topics();
+    changed.merge(std::exchange(revisits_, {}));
+    return {changed.begin(), changed.end()};
+}
+
+Result<void> GroupHolds::wait_loaded(Fiber& fiber) {
+    if (catalog().kafka_offsets_topic() == TopicId(0)) return {};
+    Result<void> loaded = parts_.load(fiber);
+    if (loaded.ok() || loaded.is(ErrorCode::CANCELLED)) return loaded;
+    return make_error(loaded.is(ErrorCode::DIVERGENT_COMMITTED) ? ErrorCode::DIVERGENT_COMMITTED
+                                                                : ErrorCode::QUORUM_LOST,
+                      "Kafka groups may need these messages, and $kafka.offsets cannot be read: " +
+                          loaded.error().detail);
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,44 @@
+#include "core/kafka/server/group_access.h"
+
+#include "core/kafka/groups/group_rights.h"
+#include "core/kafka/protocol/operations.h"
+
+namespace mortar::kafka {
+
+bool may_join(const Call& call, std::string_view group, TopicNames topics,
+              Coordinator& coordinator) {
+    const Permissions* permissions = call.access.permissions();
+    if (permissions == nullptr) return true;
+    // A subscription holds back retention. Those of others must not count, because they outlast a change of the ACLs.
+    if (call.user() != nullptr)
+        return std::ranges::all_of(topics, [&call](const std::string& topic) {
+            return call.require(Right::CONSUME, topic);
+        });
+    const bool is_reserved = !may_use_name(*permissions, group, topics, call.node.catalog());
+    const TopicNames current = coordinator.topics_of(group);
+    const bool ignores_offsets =
+        !topics.empty() && may_add_topics(*permissions, group, current, topics);
+    topics.merge(ignores_offsets ? coordinator.topics().subscribed_by(group) : TopicNames(current));
+    return call.access.require(!is_reserved, "join reserved group", group).ok() &&
+           call.access
+               .require(may_consume_all(*permissions, topics), "consume all topics of group", group)
+               .ok();
+}
+
+std::vector<std::string_view> distinct(std::vector<std::string_view> names) {
+    std::set<std::string_view> seen;
+    std::erase_if(names, [&seen](std::string_view name) { return !seen.insert(name).second; });
+    return names;
+}
+
+std::int32_t operations_on_group(const Call& call, std::string_view name,
+                                 Coordinator& coordinator) {
+    const bool may_use = call.has_group_right(Right::CONSUME, name, coordinator);
+    const bool administers = std::ranges::all_of(
+        coordinator.topics_of(name),
+        [&call](const std::string& topic) { return call.has_right(Right::DELETE, topic); });
+    return group_operations(call.access.permissions(), name, may_use,
+                            call.user() != nullptr || (may_use && administers));
+}
+
+}  // namespace mortar::kafka

@@ -1,0 +1,284 @@
+// ListOffsets, OffsetForLeaderEpoch and DeleteRecords: finding positions in a partition, and moving its beginning.
+#include "core/fiber/deadline.h"
+#include "core/kafka/protocol/topic_names.h"
+#include "core/kafka/server/bulk_changes.h"
+#include "core/kafka/server/handlers.h"
+#include "core/kafka/server/leader_epochs.h"
+#include "core/produce/commit_waiters.h"
+#include "core/read/time_search.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr std::int64_t POSITION_LATEST = -1;
+constexpr std::int64_t POSITION_EARLIEST = -2;
+constexpr std::int64_t POSITION_HIGHEST_TIME = -3;
+constexpr std::int64_t POSITION_EARLIEST_LOCAL = -4;
+// The first version of ListOffsets with the positions -1, -2 and so on. The last two are in remote storage.
+constexpr std::array<std::int16_t, 6> FIRST_VERSION_WITH_POSITION = {0, 0, 7, 8, 9, 11};
+
+bool shows_all_commits(const Term& term, PartitionKey key) {
+    const Result<TopicView::Range> range = term.view.range_of(key);
+    return range.ok() && term.knows_end(*range) && range->last >= range->partition->commit_seq();
+}
+
+struct NotedTopic {
+    FoundTopic topic;
+    std::vector<Position> positions;
+    TopicView::NotedEnds ends;
+};
+
+template <class Wanted>
+NotedTopic note_topic(Call& call, const Result<std::shared_ptr<Term>>& term,
+                      const TopicOf<Wanted>& wanted, Right right) {
+    NotedTopic noted{call.find_topic(term, wanted.name, right), {}, {}};
+    std::vector<PartitionIndex> valid;
+    for (const Wanted& partition : wanted.partitions) {
+        Code code = noted.topic.code_of(partition.index);
+        if (code == Code::NONE) code = check_epoch(call.node, **term, partition.leader_epoch);
+        if (code == Code::NONE) valid.push_back(noted.topic.key(partition.index).partition);
+        noted.positions.push_back({code});
+        noted.positions.back().index = partition.index;
+    }
+    if (!valid.empty()) noted.ends = (*term)->view.note_ends(noted.topic.topic_id, valid);
+    return noted;
+}
+
+// Afterwards each partition without an error includes all that was acknowledged before the request.
+void wait_for_ends(Call& call, const Result<std::shared_ptr<Term>>& term, NotedTopic& noted,
+                   MonoTime deadline) {
+    auto& [topic, positions, ends] = noted;
+    if (std::ranges::count(positions, Code::NONE, &Position::code) == 0) return;
+    const Result<void> leads = call.node.gate.check_read();
+    const Result<TopicView::Skipped> skipped =
+        leads.ok() ? (*term)->view.wait_for_noted_ends(call.fiber, std::move(ends), deadline)
+                   : leads.error();
+    for (std::size_t i = 0; i < positions.size(); ++i) {
+        if (positions[i].code != Code::NONE) continue;
+        if (!skipped.ok()) {
+            // The wait may have ended because of another partition, which has no majority.
+            if (!leads.ok() || !skipped.is(ErrorCode::QUORUM_LOST) ||
+                !shows_all_commits(**term, topic.key(positions[i].index)))
+                positions[i].code = partition_code(skipped.error());
+        } else if (const auto why = skipped->find(topic.key(positions[i].index).partition);
+                   why != skipped->end()) {
+            positions[i].code = partition_code(why->second);
+        }
+    }
+}
+
+Result<Position> find_by_time(Call& call, TimeSearch& search, std::int64_t unix_ms) {
+    const std::optional<TimeSearch::Found> found =
+        MORTAR_TRY(search.by_event_time(call.fiber, unix_ms));
+    if (!found) return Position();
+    return Position{Code::NONE, offset_of(found->sequence), found->event_unix_ms,
+                    shown_epoch(call.node, found->leader_epoch)};
+}
+
+// The last record of each epoch knows that epoch's highest time, but the message that had it may be deleted.
+Result<Position> find_highest_time(Call& call, Term& term, PartitionKey key) {
+    const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+    TimeSearch search(term.reader, key, range);
+    std::uint64_t highest_unix_ms = 0;
+    for (Sequence last = range.last; last >= range.first;) {
+        call.node.env.scheduler.yield_if_due(call.fiber);
+        MORTAR_TRY(call.node.gate.check_read());
+        const RecordBatch batch = MORTAR_TRY(
+            term.reader.read_records(call.fiber, key.topic_id, {key.partition, last}, 1, 1));
+        const Record& record = batch.records.front();
+        if (record.kind == RecordKind::GAP) {
+            last = Sequence(record.sequence.value - 1);
+            continue;
+        }
+        highest_unix_ms = std::max(highest_unix_ms, latest_event_time_of(record));
+        const EpochEnd earlier = MORTAR_TRY(
+            find_epoch_end(call.fiber, term, key, LeaderEpoch(record.leader_epoch.value - 1)));
+        last = Sequence(std::min(earlier.next, last).value - 1);
+    }
+    Position found =
+        MORTAR_TRY(find_by_time(call, search, static_cast<std::int64_t>(highest_unix_ms)));
+    if (found.offset >= 0) return found;
+    const MutationId scanned_at = call.node.catalog().last_mutation();
+    const std::int64_t highest_kept = MORTAR_TRY(search.highest_event_time(call.fiber));
+    found = MORTAR_TRY(find_by_time(call, search, highest_kept));
+    // If retention or compaction removed that message meanwhile, the caller starts again.
+    if (found.offset < 0 && highest_kept != NO_EVENT_TIME &&
+        call.node.catalog().last_mutation() != scanned_at)
+        return make_error(ErrorCode::OUT_OF_RANGE);
+    return found;
+}
+
+// The offset is of use without its epoch, so a record that cannot be read is no error.
+Position position_at(Call& call, Term& term, PartitionKey key, Sequence sequence) {
+    Position position{Code::NONE, offset_of(sequence)};
+    if (!call.node.catalog().features().kafka_leader_epochs) return position;
+    const Result<LeaderEpoch> found = epoch_of_record(call.fiber, term, key, sequence);
+    if (found.ok()) position.leader_epoch = shown_epoch(call.node, *found);
+    return position;
+}
+
+bool is_known_position(std::int64_t wanted, std::int16_t version) {
+    if (wanted >= 0) return true;
+    const auto index = static_cast<std::size_t>(-(wanted + 1));
+    return index < FIRST_VERSION_WITH_POSITION.size() &&
+           version >= FIRST_VERSION_WITH_POSITION[index];
+}
+
+Result<Position> find_position(Call& call, Term& term, PartitionKey key, std::int64_t wanted,
+                               bool is_read_committed) {
+    if (!is_known_position(wanted, call.version)) return Position{Code::UNSUPPORTED_VERSION};
+    while (true) {
+        MORTAR_TRY(call.node.gate.check_read());
+        const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+        const Sequence end = (is_read_committed ? range.stable : range.last).next();
+        if (wanted == POSITION_LATEST) return position_at(call, term, key, end);
+        if (wanted == POSITION_EARLIEST || wanted == POSITION_EARLIEST_LOCAL)
+            return position_at(call, term, key, range.first);
+        if (wanted < POSITION_EARLIEST_LOCAL) return Position();
+        TimeSearch search(term.reader, key, range);
+        Result<Position> found = wanted == POSITION_HIGHEST_TIME
+                                     ? find_highest_time(call, term, key)
+                                     : find_by_time(call, search, wanted);
+        if (found.ok() && found->offset >= offset_of(end)) return Position();
+        if (!found.is(ErrorCode::OUT_OF_RANGE)) return found;
+    }
+}
+
+Result<Position> find_end_of(Call& call, Term& term, PartitionKey key, std::int32_t wanted_epoch) {
+    MORTAR_TRY(call.node.gate.check_read());
+    if (wanted_epoch < 0) return Position();
+    if (!call.node.catalog().features().kafka_leader_epochs) {
+        // The epoch comes from another cluster, so it proves no truncation.
+        const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
+        return Position{.offset = offset_of(range.last.next()), .leader_epoch = wanted_epoch};
+    }
+    if (stored_epoch(wanted_epoch) > term.leader_epoch) return Position();
+    const EpochEnd end =
+        MORTAR_TRY(find_epoch_end(call.fiber, term, key, stored_epoch(wanted_epoch)));
+    return Position{.offset = offset_of(end.next),
+                    .leader_epoch = shown_epoch(call.node, end.leader_epoch)};
+}
+
+// The offset before which the partition's records may be deleted.
+Result<Position> check_deletion(Call& call, Term& term, PartitionKey key, std::int64_t offset) {
+    MORTAR_TRY(call.node.gate.check_change());
+    const CleanupPolicy policy = MORTAR_TRY(term.view.find(key.topic_id))->cleanup;
+    if (policy.compacts && !policy.deletes) return Position{Code::POLICY_VIOLATION};
+    const std::int64_t end = offset_of(MORTAR_TRY(term.view.range_of(key)).last.next());
+    if (offset == POSITION_LATEST) offset = end;
+    if (offset < 0 || offset > end) return Position{Code::OFFSET_OUT_OF_RANGE};
+    return Position{Code::NONE, offset};
+}
+
+Result<void> purge_before(Call& call, Term& term, const FoundTopic& topic,
+                          const std::vector<Position>& positions) {
+    MORTAR_TRY(call.node.gate.check_change());
+    // It also covers partitions that are added meanwhile.
+    std::vector<Sequence> through(PARTITION_COUNT_MAX);
+    for (const Position& position : positions) {
+        if (position.code != Code::NONE) continue;
+        Sequence& last = through[topic.key(position.index).partition.value];
+        last = std::max(last, Sequence(static_cast<std::uint64_t>(position.offset)));
+    }
+    MORTAR_TRY(
+        term.topics.purge(call.fiber, topic.topic_id, false, through, PurgeKind::DELETE_RECORDS));
+    return {};
+}
+
+// One mutation serves all checked positions of the topic. Each becomes its partition's new start, or an error.
+bool delete_records(Call& call, std::string_view name, TopicId checked_id,
+                    std::vector<Position>& positions) {
+    if (std::ranges::count(positions, Code::NONE, &Position::code) == 0) return false;
+    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    FoundTopic topic = call.find_topic(term, name, Right::DELETE);
+    if (topic.code == Code::NONE && topic.topic_id != checked_id)
+        topic.code = Code::UNKNOWN_TOPIC_OR_PARTITION;
+    const Result<void> purged =
+        topic.code == Code::NONE ? purge_before(call, **term, topic, positions) : Result<void>();
+    for (Position& position : positions) {
+        if (position.code != Code::NONE) continue;
+        Position result{topic.code};
+        if (topic.code == Code::NONE) {
+            const Result<TopicView::Range> range =
+                purged.ok() ? (*term)->view.range_of(topic.key(position.index)) : purged.error();
+            call.access.audit(TopicAction::PURGE, topic.native_name,
+                              range.ok() ? nullptr : &range.error());
+            result = range.ok() ? Position{Code::NONE, offset_of(range->first)}
+                                : Position{partition_code(range.error())};
+            // A native group or a backup still needs some of them.
+            if (range.ok() && result.offset < position.offset) result.code = Code::POLICY_VIOLATION;
+        }
+        result.index = position.index;
+        position = result;
+    }
+    return topic.code == Code::NONE && purged.ok();
+}
+
+template <class Wanted, class Resolve>
+std::vector<TopicResult<Position>> serve_positions(Call& call,
+                                                   const std::vector<TopicOf<Wanted>>& topics,
+                                                   Right right, const Resolve& resolve) {
+    const Result<std::shared_ptr<Term>> term = call.node.terms.enter();
+    std::vector<NotedTopic> noted;
+    noted.reserve(topics.size());
+    for (const TopicOf<Wanted>& wanted : topics) {
+        noted.push_back(note_topic(call, term, wanted, right));
+        call.node.env.scheduler.yield_if_due(call.fiber);
+    }
+    const MonoTime deadline = deadline_after(call.node.env.clock, QUORUM_TIMEOUT);
+    std::vector<TopicResult<Position>> results;
+    results.reserve(topics.size());
+    for (const auto& [name, partitions, id] : topics) {
+        NotedTopic& next = noted[results.size()];
+        wait_for_ends(call, term, next, deadline);
+        const FoundTopic& topic = next.topic;
+        std::vector<Position>& positions = next.positions;
+        for (std::size_t i = 0; i < partitions.size(); ++i) {
+            if (positions[i].code == Code::NONE) {
+                const Result<Position> found = resolve(**term, topic, partitions[i]);
+                positions[i] = found.ok() ? *found : Position{partition_code(found.error())};
+            }
+            positions[i].index = partitions[i].index;
+            call.node.env.scheduler.yield_if_due(call.fiber);
+        }
+        results.push_back({std::string(name), std::move(positions)});
+    }
+    return results;
+}
+
+}  // namespace
+
+ListOffsetsResponse serve(Call& call, const ListOffsetsRequest& request) {
+    const auto resolve = [&](Term& term, const FoundTopic& topic, const PartitionAt& at) {
+        return find_position(call, term, topic.key(at.index), at.position,
+                             request.isolation_level != READ_UNCOMMITTED);
+    };
+    return {serve_positions(call, request.topics, Right::SEE, resolve)};
+}
+
+OffsetForLeaderEpochResponse serve(Call& call, const OffsetForLeaderEpochRequest& request) {
+    const auto resolve = [&call](Term& term, const FoundTopic& topic,
+                                 const OffsetForLeaderEpochRequest::Partition& partition) {
+        return find_end_of(call, term, topic.key(partition.index), partition.wanted_epoch);
+    };
+    return {serve_positions(call, request.topics, Right::SEE, resolve)};
+}
+
+DeleteRecordsResponse serve(Call& call, const DeleteRecordsRequest& request) {
+    std::map<std::optional<std::string>, TopicId> checked_ids;
+    const auto check = [&](Term& term, const FoundTopic& topic, const PartitionAt& at) {
+        checked_ids.emplace(kafka_topic_name(topic.native_name), topic.topic_id);
+        Result<Position> end = check_deletion(call, term, topic.key(at.index), at.position);
+        if (!end.ok()) call.access.audit(TopicAction::PURGE, topic.native_name, &end.error());
+        return end;
+    };
+    std::vector<TopicResult<Position>> results =
+        serve_positions(call, request.topics, Right::DELETE, check);
+    change_each(call, results.size(), [&](Call& own, std::size_t index) {
+        TopicResult<Position>& topic = results[index];
+        return delete_records(own, topic.name, checked_ids[topic.name], topic.partitions);
+    });
+    return {std::move(results)};
+}
+
+}  // namespace mortar::kafka

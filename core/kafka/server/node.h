@@ -1,0 +1,61 @@
+// What the Kafka connections of one node share.
+#pragma once
+
+#include "core/batch/compression.h"
+#include "core/fiber/quota.h"
+#include "core/kafka/server/backlog_turns.h"
+#include "core/kafka/server/controller.h"
+#include "core/kafka/server/fetch_session.h"
+#include "core/kafka/server/read_ahead.h"
+
+namespace mortar::kafka {
+
+struct Node : NodeParts {
+    Node(const NodeParts& parts, const Config& settings, Brokers& live_brokers,
+         const TermOptions& options)
+        : NodeParts(parts),
+          config(settings),
+          brokers(live_brokers),
+          terms(parts, options),
+          controller(parts, config, terms, live_brokers),
+          request_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
+          response_memory(std::make_shared<Quota>(options.groups.bytes_max)),
+          codec_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
+          rewritten_memory(std::make_shared<Quota>(options.groups.bytes_max)),
+          fetch_sessions{options.groups.bytes_max / 2},
+          read_ahead{2 * options.groups.bytes_max} {}
+
+    const Catalog& catalog() const { return metadata.catalog(); }
+    // Nothing while none is known, or if it has no Kafka listener. A node names itself only while it holds the lease.
+    std::optional<NodeId> leader() const {
+        if (replica.office_held() && !replica.check_lease().ok()) return std::nullopt;
+        const std::optional<NodeId> known =
+            gate.hold_term() != nullptr ? config.node_id : replica.status().leader;
+        return known && brokers.live().contains(*known) ? known : std::nullopt;
+    }
+
+    const Config& config;
+    const Brokers& brokers;
+    Terms terms;
+    Controller controller;
+    // For serving requests with many elements, which take far more than their frames.
+    std::shared_ptr<Quota> request_memory;
+    // For large responses that the outboxes' budget does not cover.
+    std::shared_ptr<Quota> response_memory;
+    CodecPool codecs;
+    // For the codecs of fibers that yield while they use them.
+    std::shared_ptr<Quota> codec_memory;
+    // For produced batches that are encoded again, until they are appended. It is claimed before codec_memory.
+    std::shared_ptr<Quota> rewritten_memory;
+    FetchSessions fetch_sessions;
+    ReadAheadBudget read_ahead;
+    BacklogTurns backlog_turns{env, config.memory_max_bytes};
+    // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
+    std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
+    // Rises with each change of the tokens, users or ACLs.
+    std::uint64_t rights_version = 0;
+    // After unpacking a large batch, so that the event loop serves peers between one and the next.
+    MonoTime parsing_paused_until;
+};
+
+}  // namespace mortar::kafka

@@ -1,0 +1,310 @@
+#include "core/kafka/server/produced_batch.h"
+
+#include "core/fiber/deadline.h"
+#include "core/kafka/protocol/unpacked_batch.h"
+#include "core/kafka/server/whole_batch.h"
+#include "core/meta/authorization.h"
+
+namespace mortar::kafka {
+namespace {
+
+constexpr Duration PARSING_PAUSE = milliseconds(2);
+constexpr std::size_t LONG_DECOMPRESSION_BYTES = 4u << 20;
+constexpr std::int16_t FIRST_PRODUCE_WITH_ZSTD = 7;
+
+Code produce_code(const Error& error) {
+    if (error.code == ErrorCode::TIMED_OUT) return Code::REQUEST_TIMED_OUT;
+    // For a batch, it means that the partition's log failed.
+    if (error.code == ErrorCode::READ_ONLY_DEGRADED) return Code::KAFKA_STORAGE_ERROR;
+    if (error.code == ErrorCode::PRODUCER_SEQ_INVALID) return Code::INVALID_TXN_STATE;
+    return partition_code(error);
+}
+
+bool is_retried(Code code) {
+    return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
+           code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
+           code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE ||
+           code == Code::UNKNOWN_TOPIC_ID || code == Code::CONCURRENT_TRANSACTIONS ||
+           code == Code::UNKNOWN_PRODUCER_ID;
+}
+
+bool may_follow_failure(FailedBatches::Position position) {
+    return position == FailedBatches::Position::BEHIND ||
+           position == FailedBatches::Position::BEHIND_SPLIT;
+}
+
+class BatchAppender {
+  public:
+    BatchAppender(Call& call, Publisher& publisher, const ProducedBatch& batch,
+                  std::unique_ptr<PendingBatch>& pending)
+        : call_(call),
+          env_(call.node.env),
+          publisher_(publisher),
+          batch_(batch),
+          pending_(pending) {}
+
+    Status run() {
+        const Result<Status> status = append();
+        if (has_taken_long_)
+            call_.node.parsing_paused_until = deadline_after(env_.clock, PARSING_PAUSE);
+        return status.ok() ? *status : status_of(status.error());
+    }
+
+  private:
+    Result<Status> append() {
+        view_ = MORTAR_TRY(open_produced_batch(batch_.sent));
+        if (view_.compression == Compression::ZSTD && call_.version < FIRST_PRODUCE_WITH_ZSTD)
+            return refuse({Code::UNSUPPORTED_COMPRESSION_TYPE, "zstd needs Produce version 7"});
+        if (!call_.node.catalog().features().kafka)
+            return refuse({Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+                           "Kafka producers need storage format 3: run mortarmq cluster upgrade"});
+        if (call_.node.catalog().features().stored_batches &&
+            batch_.sent.size() <= WholeBatch::BYTES_MAX) {
+            const std::optional<Status> status = MORTAR_TRY(append_whole());
+            if (status) return *status;
+        }
+        if (view_.is_transactional()) return refuse(refusal_to_unpack());
+        Result<Status> status = append_unpacked();
+        if (!status.is(ErrorCode::LIMIT_REACHED)) return status;
+        const char* scope = call_.node.catalog().features().stored_batches
+                                ? " if the batch takes more than 15.75 MiB in the topic's codec, "
+                                  "or has irregular lengths"
+                                : " before storage format 4";
+        return make_error(ErrorCode::LIMIT_REACHED, status.error().detail + scope);
+    }
+
+    // Single records cannot be part of a transaction.
+    Status refusal_to_unpack() const {
+        if (!call_.node.catalog().features().transactions)
+            return {Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
+                    "transactions need storage format 4: run mortarmq cluster upgrade"};
+        return {Code::MESSAGE_TOO_LARGE,
+                "a transactional batch takes at most 15.75 MiB in the topic's codec"};
+    }
+
+    // Nothing if the batch has to be unpacked instead.
+    Result<std::optional<Status>> append_whole() {
+        const CodecRunner runner{env_.clock, call_.node.codecs, call_.node.codec_memory,
+                                 batch_.deadline, [this] { return check_term(); }};
+        WholeBatch whole(batch_.sent, view_);
+        MORTAR_TRY(whole.validate(call_.fiber, runner));
+        bool can_stay_whole = whole.summary().has_portable_messages;
+        if (!can_stay_whole && view_.is_transactional())
+            return make_error(ErrorCode::MALFORMED_PAYLOAD, "a record has irregular lengths");
+        // It is rewritten after its first turn, so that few of the waiting connections hold a copy.
+        for (bool had_turn = false; can_stay_whole; had_turn = true) {
+            MORTAR_TRY(wait_for_turn({whole.stored_bytes(), had_turn}));
+            const RecordRules rules = current_rules();
+            if (const Status status = apply(rules, whole.summary()); !status.ok())
+                return std::optional(refuse(status));
+            if (!whole.needs_rewrite(rules) || !needs_room())
+                return std::optional(publish({.whole = whole.seal(pending_->append_unix_ms)}));
+            can_stay_whole =
+                MORTAR_TRY(whole.rewrite(call_.fiber, runner, rules, call_.node.rewritten_memory));
+        }
+        return std::optional<Status>();
+    }
+
+    // A batch is unpacked again after a wait, so that waiting connections hold no decompressed data.
+    Result<Status> append_unpacked() {
+        for (AppendQueue::Request turn{batch_.sent.size()};;) {
+            MORTAR_TRY(wait_for_turn(turn));
+            UnpackedBatch unpacked;
+            const Result<BatchSummary> summary = unpacked.unpack(call_.node.codecs, view_);
+            has_taken_long_ = unpacked.decompressed_bytes() > LONG_DECOMPRESSION_BYTES;
+            if (!summary.ok()) return summary.error();
+            if (const Status status = apply(current_rules(), *summary); !status.ok())
+                return refuse(status);
+            const BatchRequest batch = MORTAR_TRY(unpacked.translate(pending_->append_unix_ms));
+            turn = {batch.stored_bytes(), true};
+            if (!needs_room() || publisher_.admission().has_memory_for(turn.bytes))
+                return publish(batch);
+        }
+    }
+
+    Status publish(BatchRequest batch) {
+        if (!check_authorization(call_.node.metadata, call_.fiber).ok())
+            return {Code::TOPIC_AUTHORIZATION_FAILED};
+        batch.key = batch_.key;
+        batch.origin = pending_->batch.origin;
+        batch.timeout = batch_.deadline - env_.clock.recent();
+        if (view_.is_transactional()) {
+            Status admitted =
+                batch_.transaction.admit(batch_.key, {view_.producer_id, view_.producer_epoch});
+            if (!admitted.ok()) return admitted;
+        }
+        if (pending_->failed != nullptr) {
+            if (Status order = check_order(batch); !order.ok()) return order;
+        }
+        // No earlier batch will follow, so a partition that does not know the producer can start here.
+        batch.origin.resumes = true;
+        call_.response->hold();
+        publisher_.publish(
+            batch,
+            PublishCompletion([owned = std::move(pending_)](const Result<PublishReceipt>& receipt) {
+                owned->complete(receipt);
+            }));
+        return {};
+    }
+
+    // The next term begins only when this request has ended.
+    Result<void> check_term() const {
+        if (call_.node.terms.current() != nullptr) return {};
+        return make_error(ErrorCode::STALE_LEADER_EPOCH, "this node is no longer the leader");
+    }
+
+    RecordRules current_rules() const {
+        const Topic* topic = call_.node.catalog().find_topic(batch_.key.topic_id);
+        // The retry of a stored batch succeeds, even if the settings or the time have changed.
+        if (topic == nullptr || topic->settings.empty() || !needs_room()) return {};
+        return RecordRules(topic->settings);
+    }
+
+    Status apply(const RecordRules& rules, const BatchSummary& summary) {
+        if (batch_.has_acks_all && !has_in_sync(rules.in_sync_count_min))
+            return {Code::NOT_ENOUGH_REPLICAS,
+                    "fewer nodes are in sync than the topic's min.insync.replicas"};
+        const auto now_unix_ms = static_cast<std::int64_t>(env_.clock.recent_wall_unix_ms());
+        pending_->append_unix_ms = rules.uses_append_time ? now_unix_ms : -1;
+        return rules.check(view_, summary, batch_.sent.size(), now_unix_ms);
+    }
+
+    // As in Kafka, a minimum above the number of replicas means all of them. Every commit needs a majority anyway.
+    bool has_in_sync(std::int64_t count_min) const {
+        const std::int64_t node_count = std::ssize(call_.node.config.peers);
+        if (count_min <= node_count / 2 + 1) return true;
+        return 1 + std::ranges::count_if(call_.node.replica.status().followers,
+                                         &FollowerStatus::is_in_sync) >=
+               std::min(count_min, node_count);
+    }
+
+    Result<void> wait_for_turn(AppendQueue::Request turn) {
+        for (;; turn.had_turn = true) {
+            if (needs_room())
+                MORTAR_TRY(
+                    publisher_.wait_for_turn(call_.fiber, batch_.key, turn, batch_.turn_deadline));
+            const MonoTime paused_until = call_.node.parsing_paused_until;
+            if (env_.clock.recent() >= paused_until) return call_.node.gate.check_publish();
+            MORTAR_TRY(env_.scheduler.sleep_until(call_.fiber, paused_until));
+        }
+    }
+
+    // A duplicate or a batch behind a gap is not appended.
+    bool needs_room() const {
+        if (pending_->failed == nullptr) return true;
+        const Partition* partition = call_.node.partitions.find(batch_.key);
+        if (partition == nullptr) return true;
+        BatchOrigin origin = pending_->batch.origin;
+        origin.resumes = !may_follow_failure(pending_->failed->position_of(pending_->batch));
+        return partition->windows().batches().check(origin, pending_->batch.count).kind ==
+               BatchVerdict::Kind::NEXT;
+    }
+
+    // Without an error here, the Publisher still refuses a batch behind a gap.
+    Status check_order(const BatchRequest& batch) const {
+        const FailedBatches::Position position = pending_->failed->position_of(pending_->batch);
+        const bool must_wait = may_overtake(batch, position);
+        if (view_.is_transactional() && (must_wait || is_behind_gap(batch))) {
+            // Once a batch has failed its transaction, librdkafka keeps the others that it is asked to retry, but never sends them,
+            // so a flush waits until the producer is fenced. This code is final for it, and makes it raise its epoch when it aborts.
+            // Java, which may have split that batch, retries because the response has no log start offset.
+            if (position != FailedBatches::Position::FIRST &&
+                batch_.transaction.has_refused_batch())
+                return {Code::UNKNOWN_PRODUCER_ID,
+                        "an earlier batch of the transaction was refused"};
+            if (!must_wait) batch_.transaction.note_refusal();
+        }
+        if (!must_wait) return {};
+        return {Code::NOT_ENOUGH_REPLICAS, "an earlier batch may be missing: retry in order"};
+    }
+
+    bool is_behind_gap(const BatchRequest& batch) const {
+        const Partition* partition = call_.node.partitions.find(batch.key);
+        if (partition == nullptr) return false;
+        BatchOrigin origin = batch.origin;
+        origin.resumes = true;
+        return partition->windows().batches().check(origin, batch.count()).kind ==
+               BatchVerdict::Kind::OUT_OF_ORDER;
+    }
+
+    // Whether the log lacks an earlier batch that the producer may still send.
+    bool may_overtake(const BatchRequest& batch, FailedBatches::Position position) const {
+        const Partition* partition = call_.node.partitions.find(batch.key);
+        if (partition == nullptr || batch.origin.first_number == 0) return false;
+        const BatchWindows& windows = partition->windows().batches();
+        const auto is_out_of_order = [&] {
+            return windows.check(batch.origin, batch.count()).kind ==
+                   BatchVerdict::Kind::OUT_OF_ORDER;
+        };
+        // Behind a batch that was too large, every client expects OUT_OF_ORDER_SEQUENCE_NUMBER: Java retries, and librdkafka
+        // learns that it must raise its epoch.
+        const bool is_behind = position == FailedBatches::Position::BEHIND;
+        if (windows.knows(batch.origin.producer_id)) return is_behind && is_out_of_order();
+        // Its earlier batches may have gone with a deleted topic, or be in flight to a former leader. A retry tells which,
+        // because producers retry their oldest batch first.
+        const bool may_have_missed =
+            !call_.node.replica.is_single() || call_.failed_batches->has_lost_topic_id();
+        return may_follow_failure(position) ||
+               (position != FailedBatches::Position::FIRST && may_have_missed && is_out_of_order());
+    }
+
+    Status status_of(const Error& error) {
+        switch (error.code) {
+            case ErrorCode::MALFORMED_PAYLOAD:
+                return refuse({Code::INVALID_RECORD, error.detail});
+            case ErrorCode::CHECKSUM_MISMATCH:
+                return refuse({Code::CORRUPT_MESSAGE, error.detail});
+            case ErrorCode::LIMIT_REACHED:
+                return refuse({Code::MESSAGE_TOO_LARGE, error.detail});
+            default:
+                return {partition_code(error), error.detail};
+        }
+    }
+
+    Status refuse(Status invalid) {
+        call_.refusal = invalid.message;
+        if (!is_retried(invalid.code)) batch_.transaction.note_refusal();
+        return invalid;
+    }
+
+    Call& call_;
+    Env& env_;
+    Publisher& publisher_;
+    const ProducedBatch& batch_;
+    std::unique_ptr<PendingBatch>& pending_;
+    BatchView view_;
+    bool has_taken_long_ = false;  // to unpack it
+};
+
+}  // namespace
+
+Status append_batch(Call& call, Publisher& publisher, const ProducedBatch& batch,
+                    std::unique_ptr<PendingBatch>& pending) {
+    return BatchAppender(call, publisher, batch, pending).run();
+}
+
+void PendingBatch::set_code(Code code) const {
+    if (code == Code::MESSAGE_TOO_LARGE && failed != nullptr && failed->defies_splitting(batch))
+        code = Code::RECORD_LIST_TOO_LARGE;
+    result().status.code = code;
+    if (failed == nullptr) return;
+    if (code == Code::MESSAGE_TOO_LARGE && batch.count > 1) {
+        failed->on_failed(batch, FailedBatches::Retry::SPLIT);
+    } else if (is_retried(code)) {
+        failed->on_failed(batch);
+    } else {
+        failed->on_decided(batch);
+    }
+    if (code == Code::UNKNOWN_TOPIC_ID ||
+        (code == Code::UNKNOWN_TOPIC_OR_PARTITION && body->topics[topic_index].id != NO_TOPIC_ID))
+        failed->on_topic_id_gone();
+}
+
+void PendingBatch::complete(const Result<PublishReceipt>& receipt) const {
+    set_code(receipt.ok() ? Code::NONE : produce_code(receipt.error()));
+    if (receipt.ok()) result().offset = offset_of(receipt->sequence.next()) - batch.count;
+    if (receipt.ok()) result().appended_unix_ms = append_unix_ms;
+    response->release();
+}
+
+}  // namespace mortar::kafka

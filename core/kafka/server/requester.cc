@@ -1,0 +1,64 @@
+#include "core/kafka/server/requester.h"
+
+#include "core/kafka/server/user_rights.h"
+
+namespace mortar::kafka {
+namespace {
+
+// Whether a user's ACLs allow a call.
+struct CallRights {
+    const Permissions& user;
+    const Catalog& catalog;
+
+    bool operator()(const CatchUp&) const { return true; }
+    bool operator()(const ReportLogEnd&) const { return true; }
+    bool operator()(const CreateByUse& call) const { return may_create(call.topic); }
+    bool operator()(const TopicCreation& call) const { return may_create(call.name); }
+    bool operator()(const SetRetention& call) const {
+        return on_topic(Right::ALTER_SETTINGS, call.topic);
+    }
+    bool operator()(const TopicConfiguration& call) const {
+        return on_topic(Right::ALTER_SETTINGS, call.topic_id);
+    }
+    bool operator()(const TopicGrowth& call) const { return on_topic(Right::ALTER, call.topic_id); }
+    bool operator()(const TopicDeletion& call) const {
+        return on_topic(Right::DELETE, call.name) && on_topic(Right::SEE, call.name);
+    }
+    bool operator()(const CredentialChanged&) const { return on_cluster(Right::ALTER); }
+    bool operator()(const AclsChanged&) const { return on_cluster(Right::ALTER); }
+
+    bool may_create(std::string_view name) const {
+        return on_cluster(Right::CREATE) || on_topic(Right::CREATE, name);
+    }
+    bool on_cluster(Right right) const { return user.allows(right, ResourceKind::CLUSTER); }
+    bool on_topic(Right right, std::string_view name) const {
+        return user.allows(right, ResourceKind::TOPIC, name);
+    }
+    // The change of a deleted topic fails by itself, with a better error.
+    bool on_topic(Right right, TopicId topic_id) const {
+        const Topic* topic = catalog.find_topic(topic_id);
+        return topic == nullptr || on_topic(right, topic->name);
+    }
+};
+
+}  // namespace
+
+Result<void> check_requester(const MetadataLog& metadata, const Requester& requester,
+                             const ControllerCall& call) {
+    const Catalog& catalog = metadata.catalog();
+    // A token's permissions never change, so the check of its own node still holds.
+    if (const auto* token = std::get_if<TokenRequester>(&requester)) {
+        if (catalog.tokens().find(token->token_id) != nullptr) return {};
+        return make_error(ErrorCode::NOT_AUTHORIZED, "the token was revoked");
+    }
+    const auto* user = std::get_if<UserRequester>(&requester);
+    if (user == nullptr) return {};
+    const ScramCredential* credential = catalog.users().find(user->name, user->function);
+    if (credential == nullptr || credential->stored_key != user->stored_key)
+        return make_error(ErrorCode::NOT_AUTHORIZED, "the user's password was changed or deleted");
+    const Principal principal = principal_of_user(metadata, user->name, user->peer);
+    if (std::visit(CallRights{*principal.permissions, catalog}, call)) return {};
+    return make_error(ErrorCode::NOT_AUTHORIZED, "the user's ACLs no longer allow this change");
+}
+
+}  // namespace mortar::kafka

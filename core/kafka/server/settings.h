@@ -1,0 +1,26 @@
+// Translates between Kafka's requests and the settings of a topic or a broker.
+#pragma once
+
+#include "core/kafka/protocol/messages/configs.h"
+#include "core/kafka/server/node.h"
+#include "core/service/setting_changes.h"
+
+namespace mortar::kafka {
+
+// The topic's own settings, and the defaults of the others.
+std::vector<DescribedConfig> topic_settings(const TopicSettings& own, const Config& config);
+std::vector<DescribedConfig> broker_settings(const Config& config);
+// For a topic's setting: its values in the order of precedence, and what it does here.
+std::vector<DescribedConfig::Synonym> synonyms_of(const DescribedConfig& setting,
+                                                  const Config& config);
+std::string_view documentation_of(const DescribedConfig& setting);
+
+// INVALID_CONFIG, INVALID_REQUEST.
+Status parse_settings(std::span<const ConfigChange> requested, SettingChanges& changes);
+// What the leader will make of the changes. Before storage format 4 it keeps only the retention, so a setting that would have to
+// be enforced is refused. INVALID_CONFIG.
+Result<ChangedSettings> preview_settings(const Node& node, const TopicSettings& current,
+                                         const SettingChanges& changes,
+                                         std::uint16_t partition_count);
+
+}  // namespace mortar::kafka

@@ -1,0 +1,78 @@
+// Term is the listener's state while this node leads, and Terms keeps the current one.
+// Owns:     a request holds its Term until it ends, and the next term begins only when all have let go.
+// Errors:   those of LeaderGate.
+#pragma once
+
+#include "core/frontend/leader_gate.h"
+#include "core/kafka/transactions/producer_ids.h"
+#include "core/kafka/transactions/transaction_coordinator.h"
+#include "core/replica/node.h"
+
+namespace mortar::kafka {
+
+// All outlive the listener.
+struct NodeParts {
+    Env& env;
+    const LeaderGate& gate;
+    const ReplicaNode& replica;
+    MetadataLog& metadata;
+    PartitionTable& partitions;
+    TopicKeeper& keeper;
+    Journal& journal;
+    const PromiseStore& promises;
+};
+
+struct TermOptions {
+    GroupOptions groups;
+    TransactionOptions transactions;
+    std::uint64_t node_index = 0;  // among the cluster's nodes
+    // As in OffsetRewinder. Null on a single node.
+    std::function<LeaderEpoch()> forced_epoch = nullptr;
+};
+
+struct Term {
+    Term(const NodeParts& node, const LeaderServices& services, const TermOptions& options,
+         std::function<std::int64_t()> new_producer_id);
+
+    // False until a new leader has committed what it inherited. The end of the range may then be below one that consumers have seen.
+    bool knows_end(const TopicView::Range& range) const {
+        return range.last >= range.partition->inherited_end(leader_epoch);
+    }
+
+    LeaderEpoch leader_epoch;
+    Publisher& publisher;
+    TopicAdmin& topics;
+    RetentionService& retention;
+    const TopicView& view;
+    TopicReader reader;
+    Coordinator coordinator;
+    TransactionCoordinator transactions;
+    Event ended;
+};
+
+class Terms final : public TermListener {
+  public:
+    Terms(const NodeParts& node, TermOptions options, bool has_listener = true);
+
+    // Only while this node holds the lease.
+    Result<std::shared_ptr<Term>> enter() const;
+    // Null while this node does not lead. Valid until the next suspension.
+    const Term* current() const {
+        return node_.gate.hold_term() == nullptr ? nullptr : term_.get();
+    }
+    // On any node.
+    std::int64_t new_producer_id() { return producer_ids_.next(node_.env.clock.wall_unix_ms()); }
+
+    void on_term_started(const LeaderServices& services, Group& fibers) override;
+    void on_term_ended() override;
+    void on_term_closed() override;
+
+  private:
+    NodeParts node_;
+    TermOptions options_;
+    ProducerIds producer_ids_;
+    bool has_listener_;
+    std::unique_ptr<Term> term_;
+};
+
+}  // namespace mortar::kafka

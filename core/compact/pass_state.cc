@@ -25,6 +25,7 @@ void mark_tombstones(std::vector<TombstoneMark>& marks, Sequence through) {
     if (!marks.empty() && marks.back().at_ms == TombstoneMark::UNDATED) marks.pop_back();
     if (marks.size() == TOMBSTONE_MARK_COUNT_MAX) drop_closest_mark(marks);
     marks.push_back({through});
+    MORTAR_ASSERT(marks.size() <= TOMBSTONE_MARK_COUNT_MAX);
 }
 
 }  // namespace

@@ -59,6 +59,7 @@ Result<void> StepQueue::append(Fiber& fiber, PartitionKey source, const Record& 
     const PartitionCompaction before = state;
     const bool is_next = apply_chunk(state, head, survivor_bytes(chunk));
     MORTAR_ASSERT(is_next);
+    MORTAR_ASSERT(companion->end().last == state.pass_last);
     add(source, before, state);
     const std::uint64_t bytes = record_bytes(chunk);
     parts_.stats.written_bytes += bytes;
@@ -70,6 +71,9 @@ Result<void> StepQueue::append(Fiber& fiber, PartitionKey source, const Record& 
 
 void StepQueue::add(PartitionKey source, const PartitionCompaction& before,
                     const PartitionCompaction& after) {
+    // Readers never return to records that a step has replaced.
+    MORTAR_ASSERT(after.pass >= before.pass);
+    MORTAR_ASSERT(after.log_through >= before.log_through);
     steps_.try_emplace(source, Step{before, {}}).first->second.after = after;
     if (!after.tombstones.empty()) add_tick(source.topic_id);
 }
@@ -106,6 +110,7 @@ Result<void> StepQueue::wait_for_turn(Fiber& fiber, std::uint64_t bytes) {
     const MonoTime deadline = deadline_after(parts_.env.clock, CHUNK_COMMIT_WAIT);
     for (; is_window_full(); sent_.pop_front()) {
         const SentChunk& oldest = sent_.front();
+        MORTAR_ASSERT(sent_bytes_ >= oldest.bytes);
         sent_bytes_ -= oldest.bytes;
         // The failure may be another partition's. The step ends, and its commit reports it.
         if (!wait_committed(fiber, oldest.source, oldest.sequence, deadline).ok()) room_bytes_ = 0;
@@ -193,6 +198,8 @@ Result<void> StepQueue::prepare(Fiber& fiber, PartitionKey source, Step& step, M
     MORTAR_TRY(wait_committed(fiber, source, step.after.pass_last, deadline));
     MORTAR_SOMETIMES(true, "compaction: chunks are committed");
     step.companion_trimmed = MORTAR_TRY(last_replaced_chunk(fiber, source, step.after));
+    // No chunk of the running pass is trimmed.
+    MORTAR_ASSERT(step.companion_trimmed <= step.after.pass_after);
     return {};
 }
 

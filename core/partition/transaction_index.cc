@@ -24,6 +24,7 @@ void TransactionIndex::on_marker(ProducerId producer_id, Sequence sequence, bool
     const auto found = first_of_.find(producer_id);
     if (found == first_of_.end()) return;  // its batches are trimmed
     const Sequence first = found->second;
+    MORTAR_ASSERT(open_.contains(first));
     if (first == open_.begin()->first) ended_.push_back({first, sequence});
     if (!is_commit) aborted_.add({producer_id, first, sequence});
     open_.erase(first);

@@ -77,6 +77,8 @@ Result<Sequence> PeerRequests::given_through(Fiber& fiber, NodeId leader, Leader
                                              PartitionKey log) {
     const peer::EpochEndReply reply =
         MORTAR_TRY(ask_epoch_end(fiber, leader, leader_epoch, log, leader_epoch));
+    MORTAR_SOMETIMES(reply.given_through && *reply.given_through < reply.end.last,
+                     "marks: a follower need not wait for its backlog");
     return reply.given_through.value_or(reply.end.last);
 }
 

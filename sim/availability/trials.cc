@@ -192,7 +192,6 @@ class AvailabilityTrial {
     Result<void> expect_trusted_soon(BrokerNode& follower) {
         const MonoTime deadline = cluster_.world().now() + PAUSE_MAX;
         while (read_marks(follower.durable_image()).has_lost_end) {
-            MORTAR_SOMETIMES(true, "trial: a follower with a torn tail has a backlog");
             MORTAR_TRY(cluster_.expect(cluster_.world().now() < deadline,
                                        "a torn tail is replaced before the backlog has arrived"));
             MORTAR_TRY(watched_.watch(milliseconds(50)));

@@ -17,7 +17,7 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "offline: a log waits for the report of a node", "its clients are asked to retry"},
         {NONE, "observer: the leader has a log offline", "it is judged when it comes back"},
         {NONE, "observer: a rebuilt broker still lacks a log", "its old disk counts for that log"},
-        {NONE, "trial: a follower with a torn tail has a backlog",
+        {NONE, "marks: a follower need not wait for its backlog",
          "it can vote again before it has caught up"},
         {NONE, "log: the segment of a truncation is gone",
          "the removed records are still in the segment before it"},

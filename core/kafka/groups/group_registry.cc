@@ -118,6 +118,7 @@ std::string GroupRegistry::new_member_id(std::string_view prefix) {
 
 GroupRegistry::Position GroupRegistry::add_group(std::string_view name,
                                                  std::unique_ptr<GroupProtocol> members) {
+    MORTAR_ASSERT(!groups_.contains(name));
     return groups_.emplace(name, Entry{members ? std::move(members) : make_group(Membership())})
         .first;
 }
@@ -237,6 +238,7 @@ void GroupRegistry::schedule(Position group) {
                                  now + idle_check_interval())
                     : entry.group->next_deadline();
     const auto scheduled = agenda_.emplace(entry.due, name).first;
+    MORTAR_ASSERT(agenda_.size() <= groups_.size());
     if (scheduled == agenda_.begin()) agenda_changed_.notify_all();
 }
 

@@ -48,6 +48,8 @@ void TransactionStore::adopt_table() {
 // --- changes
 
 Stored TransactionStore::replace(std::string_view id, Transaction next) {
+    // A decision is final: only its markers can end it.
+    if (const Transaction* current = table().find(id)) MORTAR_ASSERT(!current->is_ending());
     next.age_ms = next.is_ending() ? static_cast<std::uint64_t>(age_of(id).to_ms()) : 0;
     Stored stored = next.state == Transaction::State::COMMITTING
                         ? groups_.offsets().append_commit(table().commit_record(id, next),
@@ -86,6 +88,7 @@ void TransactionStore::advance(std::string_view id) {
     partitions_.mark(at(id), ending.unmarked);
     if (!ending.unmarked.empty()) return;
     log_.complete_transaction(id);
+    MORTAR_ASSERT(at(id).is_idle());
     ending.since = ending.measured_since = env_.clock.now();
     ending.is_completion_unsaved = true;
     recharge(id);
@@ -167,6 +170,7 @@ void TransactionStore::schedule(std::string_view id) {
 void TransactionStore::set_due(Entries::iterator place, MonoTime due) {
     agenda_.erase({std::exchange(place->second.due, due), place->first});
     agenda_.emplace(due, place->first);
+    MORTAR_ASSERT(agenda_.size() <= entries_.size());
     if (due < awaited_) agenda_changed_.notify_all();
 }
 

@@ -14,6 +14,8 @@ const std::vector<RareEvent>& rare_events() {
          "the Kafka batches that it gives up may still commit"},
         {NONE, "kafka model: an OffsetFetch depends on an unidentified member",
          "its client is asked to retry"},
+        {NONE, "kafka model: a native request meets a group without workers",
+         "the group is rebalancing, but is open to other tokens"},
         {NONE, "offline: a log waits for the report of a node", "its clients are asked to retry"},
         {NONE, "observer: the leader has a log offline", "it is judged when it comes back"},
         {NONE, "observer: a rebuilt broker still lacks a log", "its old disk counts for that log"},

@@ -35,7 +35,11 @@ std::optional<ErrorCode> directory_error(const ClusterModel& model, std::size_t 
     if (!model.may_name_group(token, Need::MOVE, name) ||
         !model.may_all(token, need == Need::SEE ? Need::MOVE : need, model.topics_of(name)))
         return ErrorCode::NOT_AUTHORIZED;
-    if (model.has_workers(name) && !model.has_reserved(token, name) &&
+    // A group that only waits for members to join has nothing to hide yet.
+    const bool awaits_workers =
+        model.has_workers(name) && model.groups.at(name).classic.current().members.empty();
+    MORTAR_SOMETIMES(awaits_workers, "kafka model: a native request meets a group without workers");
+    if (model.has_workers(name) && !awaits_workers && !model.has_reserved(token, name) &&
         !model.may(token, Need::MOVE, ""))
         return ErrorCode::NOT_AUTHORIZED;
     if (need == Need::SEE || model.groups.at(name).is_empty()) return ACCEPTED;

@@ -1965,16 +1965,14 @@ TEST(StrandedFollower, that_falls_below_the_leaders_snapshot_fetches_it) {
     expect_confirms(cluster, cluster[2], leader_epoch);
 }
 
-TEST(StrandedFollower, keeps_the_mark_of_a_lost_end_until_it_has_synced_those_records_again) {
-    Cluster cluster;
-    start_with_records(cluster);
+// Node 2 loses its last record, which it takes three seconds to get back.
+void expect_mark_kept_for_two_seconds(Cluster& cluster) {
     const LeaderEpoch leader_epoch = *cluster.leader()->office_epoch;
     Cluster::Node& torn = cluster[2];
     MemoryLog& log = *torn.logs.logs.at(LOG);
     const Sequence confirmed = log.flushed();
     torn.kill(false);
     log.lose_behind(Sequence(confirmed.value - 1));
-    log.set_flush_time(seconds(3));
     torn.sim.restart();
     torn.sim.env().scheduler.spawn("mark", [&](Fiber& fiber) {
         auto store = PromiseStore::open(fiber, torn.sim.disk(), NodeId(2), 3);
@@ -1989,6 +1987,20 @@ TEST(StrandedFollower, keeps_the_mark_of_a_lost_end_until_it_has_synced_those_re
     EXPECT_TRUE(torn.store->marks().empty());
     EXPECT_EQ(torn.replica->status().quorum_state, QuorumState::HEALTHY);
     EXPECT_EQ(*cluster.leader()->office_epoch, leader_epoch);
+}
+
+TEST(StrandedFollower, keeps_the_mark_of_a_lost_end_until_it_has_synced_those_records_again) {
+    Cluster cluster;
+    start_with_records(cluster);
+    cluster[2].log().set_flush_time(seconds(3));
+    expect_mark_kept_for_two_seconds(cluster);
+}
+
+TEST(StrandedFollower, keeps_the_mark_of_a_lost_end_until_the_leader_has_sent_those_records_again) {
+    Cluster cluster;
+    start_with_records(cluster);
+    cluster[0].log().next_read_time = seconds(3);
+    expect_mark_kept_for_two_seconds(cluster);
 }
 
 TEST(StrandedFollower, whose_metadata_is_in_quarantine_fetches_it) {

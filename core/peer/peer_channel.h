@@ -39,6 +39,8 @@ class PeerChannel {
     virtual std::size_t queued_bytes() const = 0;
     // Also of a frame that is not complete yet.
     virtual std::uint64_t received_bytes() const = 0;
+    // Bytes have arrived, but the fiber that reads them is still waiting for its turn.
+    virtual bool is_reader_delayed() const { return false; }
     // Notified whenever queued_bytes has fallen, and when the channel has closed.
     virtual Event& drained() = 0;
     virtual bool is_closed() const = 0;

@@ -58,6 +58,9 @@ class Channel final : public PeerChannel {
     }
     std::size_t queued_bytes() const override { return queued_bytes_; }
     std::uint64_t received_bytes() const override { return reader_.received_bytes(); }
+    bool is_reader_delayed() const override {
+        return reading_fiber_ != nullptr && reading_fiber_->is_runnable();
+    }
     Event& drained() override { return drained_; }
     bool is_closed() const override { return !closed_because_.empty(); }
     void close() override { close_because("closed by this node"); }
@@ -78,6 +81,8 @@ class Channel final : public PeerChannel {
         lane_ = agreed.lane;
         version_ = agreed.version;
     }
+    // The fiber outlives the channel.
+    void set_reading_fiber(const Fiber& fiber) { reading_fiber_ = &fiber; }
     Conn& conn() { return *conn_; }
     PeerFrameReader& reader() { return reader_; }
     Event& ready() { return ready_; }
@@ -93,6 +98,7 @@ class Channel final : public PeerChannel {
   private:
     std::shared_ptr<Conn> conn_;
     PeerFrameReader reader_;
+    const Fiber* reading_fiber_ = nullptr;
     NodeId peer_;
     Lane lane_ = Lane::CONTROL;
     bool dialed_ = false;
@@ -358,6 +364,7 @@ void PeerLinks::learn(Peer& peer, const Channel& channel, const Identity& identi
 }
 
 Result<void> PeerLinks::read_frames(Fiber& fiber, Channel& channel) {
+    channel.set_reading_fiber(fiber);
     if (channel.lane() == Lane::CONTROL) fiber.set_urgent();
     const ReadLimits limits{PEER_FRAME_LEN_MAX, NEVER, silence_max(channel.lane())};
     while (!channel.is_closed()) {

@@ -307,7 +307,6 @@ void LeaderRole::close(Fiber& fiber) {
     office_.close_office(fiber);
     heartbeats_->close(fiber);
     replication_.close(fiber);
-    own_delay_.close(fiber);
     enter(Phase::CLOSED);
     env_.log.info("leader_left", {{"leader_epoch", std::to_string(leader_epoch().value)}});
     signal_.notify();
@@ -369,8 +368,7 @@ void LeaderRole::watch_link_speed() {
     if (!is_serving()) return;
     const MonoTime now = env_.clock.now();
     const std::vector<FollowerStatus> all = followers();
-    slow_link_.on_tick(all, now, own_delay_.value());
-    if (slow_link_.are_probes_late()) own_delay_.measure();
+    slow_link_.on_tick(all, now);
     // The congestion has followed the leadership, so it comes from the load, and would follow it again.
     if (slow_link_.was_congested_early() &&
         succession_.has_resigned_follower(peer::Resignation::SLOW_LINK))

@@ -25,7 +25,6 @@
 #include "core/replica/leadership.h"
 #include "core/replica/link_watch.h"
 #include "core/replica/node_signal.h"
-#include "core/replica/scheduling_delay.h"
 #include "core/replica/slow_link_watch.h"
 #include "core/replica/stall_detector.h"
 #include "core/replica/succession.h"
@@ -162,7 +161,6 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     DiskRanking disks_;
     LinkWatch links_;
     SlowLinkWatch slow_link_;
-    SchedulingDelay own_delay_{env_};
     Succession succession_;
     std::map<NodeId, MonoTime> answered_at_;  // when each follower last responded to a heartbeat
     int lapsed_count_ = 0;

@@ -11,24 +11,18 @@ constexpr Duration REQUEST_SPACING_MIN = seconds(1);
 constexpr Duration REQUEST_SPACING_MAX = seconds(60);
 constexpr Duration CALM_TIME = seconds(10);
 constexpr Duration PROOF_LIFETIME = seconds(1);
-// A probe waits for the fiber that writes it, and its reply for the fiber that reads it, each after what they were doing.
-constexpr int TURNS_PER_PROBE = 4;
 
 }  // namespace
 
 SlowLinkWatch::SlowLinkWatch(peer::PeerRoster* peers, std::uint32_t probe_bytes_min, MonoTime now)
     : peers_(peers), probe_bytes_min_(probe_bytes_min), started_at_(now) {}
 
-void SlowLinkWatch::on_tick(const std::vector<FollowerStatus>& followers, MonoTime now,
-                            Duration own_delay) {
-    std::optional<Duration> shortest;
-    for (const FollowerStatus& follower : followers) {
-        const Duration delay = probe(follower, now);
-        shortest = std::min(shortest.value_or(delay), delay);
-    }
-    const Duration delay = shortest.value_or(Duration{});
-    are_probes_late_ = delay >= CONGESTED_DELAY;
-    if (delay < CONGESTED_DELAY + own_delay * TURNS_PER_PROBE) return sample_.reset();
+void SlowLinkWatch::on_tick(const std::vector<FollowerStatus>& followers, MonoTime now) {
+    bool is_congested = !followers.empty();
+    for (const FollowerStatus& follower : followers)
+        is_congested = probe(follower, now) >= CONGESTED_DELAY && is_congested;
+    ticked_at_ = now;
+    if (!is_congested) return sample_.reset();
     if (now >= congested_at_ + CALM_TIME) {
         request_spacing_ = {};
         may_request_at_ = now;
@@ -46,9 +40,14 @@ Duration SlowLinkWatch::probe(const FollowerStatus& follower, MonoTime now) {
         channel->version() < peer::PEER_VERSION_OF_PROBES)
         return {};
     Link& link = links_[follower.node_id];
-    if (link.probed_at) return std::max(link.delay, now - *link.probed_at);
+    if (link.probed_at) {
+        // The reply may have arrived long ago. A busy leader must not blame the link for that.
+        if (channel->is_reader_delayed()) link.own_delay = link.own_delay + (now - ticked_at_);
+        return std::max(link.delay, now - *link.probed_at - link.own_delay);
+    }
     if (follower.lag_records == 0) return link.delay = {};
     link.probed_at = now;
+    link.own_delay = {};
     channel->send_message(peer::Probe{now, {}});
     return link.delay;
 }
@@ -72,7 +71,7 @@ std::uint32_t SlowLinkWatch::take_probe_request() {
 void SlowLinkWatch::on_reply(NodeId node, const peer::ProbeReply& reply, MonoTime now) {
     Link& link = links_[node];
     if (link.probed_at != reply.sent_at) return;
-    link.delay = now - reply.sent_at;
+    link.delay = now - reply.sent_at - link.own_delay;
     link.probed_at.reset();
 }
 

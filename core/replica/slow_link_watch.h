@@ -26,16 +26,13 @@ class SlowLinkWatch {
     // peers: null without followers. probe_bytes_min: the least padding that the followers send to each other.
     SlowLinkWatch(peer::PeerRoster* peers, std::uint32_t probe_bytes_min, MonoTime now);
 
-    // own_delay: how long this node's fibers wait for their turns. It matters only while are_probes_late.
-    void on_tick(const std::vector<FollowerStatus>& followers, MonoTime now, Duration own_delay);
+    void on_tick(const std::vector<FollowerStatus>& followers, MonoTime now);
     void on_reply(NodeId node, const peer::ProbeReply& reply, MonoTime now);
     void on_report(NodeId node, const peer::FollowerReport& report, MonoTime now);
     void on_channel_down(NodeId node) { links_.erase(node); }
 
     // For the next heartbeat. Each request is returned once.
     std::uint32_t take_probe_request();
-    // All probes are late, because of the links or because this node is busy.
-    bool are_probes_late() const { return are_probes_late_; }
     // The links are congested, and that follower has just proved to be much faster.
     bool is_faster(NodeId node, MonoTime now) const;
     // They were already congested when this leader had just begun.
@@ -46,6 +43,7 @@ class SlowLinkWatch {
   private:
     struct Link {
         std::optional<MonoTime> probed_at;  // of the PROBE that is under way
+        Duration own_delay;                 // for which this node has left bytes unread since
         Duration delay;                     // of the one before
         std::optional<std::uint64_t> received_bytes;
         std::optional<MonoTime> proved_faster_at;
@@ -60,11 +58,11 @@ class SlowLinkWatch {
     peer::PeerRoster* peers_;
     std::uint32_t probe_bytes_min_;
     MonoTime started_at_;
+    MonoTime ticked_at_ = started_at_;
     std::map<NodeId, Link> links_;
     std::uint64_t carried_bytes_ = 0;  // that the followers have received
     std::optional<Sample> sample_;     // set while the links are congested
     MonoTime congested_at_{};          // the last time that they were
-    bool are_probes_late_ = false;
     bool was_congested_early_ = false;
     std::uint64_t bytes_per_second_ = 0;
     std::uint32_t requested_bytes_ = 0;

@@ -3257,6 +3257,9 @@ from typing import Callable
 
 _TURN_COUNT = 64  # messages that one lane sends before the next has its turn
 _OFFLINE_AVOIDED_SECONDS = 60
+# A partition without a majority is avoided after this many retries. Each further one renews that.
+_RETRIES_BEFORE_AVOIDING = 5
+_WAITING_AVOIDED_SECONDS = 5
 
 
 def publishing(entry: Entry) -> str:
@@ -3355,6 +3358,8 @@ class Lane:
         assert error
         if error.name == "DIVERGENT_COMMITTED":
             self.avoided_until = self._context.loop.now + _OFFLINE_AVOIDED_SECONDS
+        if error.name == "QUORUM_LOST" and self._failures >= _RETRIES_BEFORE_AVOIDING:
+            self.avoided_until = self._context.loop.now + _WAITING_AVOIDED_SECONDS
         is_transient = not isinstance(error, Refused) or error.code in SEND_AGAIN
         if is_transient:
             if isinstance(error, Refused):

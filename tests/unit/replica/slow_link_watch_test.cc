@@ -24,7 +24,7 @@ class Links final : public peer::PeerRoster, private peer::PeerChannel {
                 watch.on_report(node, {.received_bytes = received_}, now);
                 followers.push_back({.node_id = node, .is_installed = true, .lag_records = 1});
             }
-            watch.on_tick(followers, now, own_delay);
+            watch.on_tick(followers, now);
             for (const NodeId node : answering)
                 watch.on_reply(node, {now}, now);
             if (const std::uint32_t bytes = watch.take_probe_request(); bytes > 0) return bytes;
@@ -38,7 +38,7 @@ class Links final : public peer::PeerRoster, private peer::PeerChannel {
     MonoTime now = MonoTime{} + seconds(100);
     SlowLinkWatch watch{this, PROBE_BYTES_MIN, MonoTime{}};
     std::vector<NodeId> answering;
-    Duration own_delay{};
+    bool is_busy = false;
 
   private:
     PeerChannel* channel(NodeId, peer::Lane) const override { return channel_; }
@@ -51,6 +51,7 @@ class Links final : public peer::PeerRoster, private peer::PeerChannel {
     std::uint16_t version() const override { return peer::PEER_VERSION_MAX; }
     std::size_t queued_bytes() const override { return 0; }
     std::uint64_t received_bytes() const override { return 0; }
+    bool is_reader_delayed() const override { return is_busy; }
     Event& drained() override { return drained_; }
     bool is_closed() const override { return false; }
     void close() override {}
@@ -68,9 +69,9 @@ TEST(SlowLinkWatch, asks_for_nothing_while_one_link_is_free) {
 
 TEST(SlowLinkWatch, does_not_blame_the_links_for_the_leaders_own_delay) {
     Links links;
-    links.own_delay = seconds(1);
-    EXPECT_EQ(links.run_until_request(seconds(4)), 0u);
-    EXPECT_TRUE(links.watch.are_probes_late());
+    links.is_busy = true;
+    EXPECT_EQ(links.run_until_request(seconds(30)), 0u);
+    links.is_busy = false;
     EXPECT_GT(links.run_until_request(seconds(2)), 0u);
 }
 

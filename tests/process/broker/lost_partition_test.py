@@ -282,7 +282,7 @@ class Cluster(LossTest):
         damaged.start()
         behind.start()
         self.cli("produce", "other", given="served\n")
-        self.cli("produce", "lost", given="refused\n", code=4, says="DIVERGENT_COMMITTED")
+        self.cli("produce", "lost", "--timeout", "3s", given="refused\n", code=3, says="start every node")
         intact.start()
         self.wait_until_healthy()
         self.assertTrue(self.cli("consume", "lost") == "".join(LINES) * 2)

@@ -5,7 +5,8 @@ from pathlib import Path
 from .commands import Failed, Missing, call
 
 ROOT = Path(__file__).resolve().parents[3]
-RELEASE, RELEASE_COMMIT = "0.3.0", "a87ba4e"
+RELEASE, RELEASE_COMMIT = "0.3.0", "a87ba4e"  # to which the targets of tools/compare refer
+LAST_RELEASE, LAST_RELEASE_COMMIT = "0.4.0", "f2fc68a"
 
 
 def build(tree: Path, targets: set[str], jobs: int) -> Path:
@@ -16,16 +17,16 @@ def build(tree: Path, targets: set[str], jobs: int) -> Path:
     return tree / "build/bin"
 
 
-def build_release(targets: set[str], jobs: int) -> Path:
-    tree = ROOT / "build-baseline" / RELEASE_COMMIT
+def build_release(targets: set[str], jobs: int, commit: str = RELEASE_COMMIT) -> Path:
+    tree = ROOT / "build-baseline" / commit
     if not tree.is_dir():
         try:
-            call("git", "cat-file", "-e", RELEASE_COMMIT, cwd=ROOT)
+            call("git", "cat-file", "-e", commit, cwd=ROOT)
         except Failed as failure:
-            raise Missing(f"needs commit {RELEASE_COMMIT}, release {RELEASE}: run git fetch --unshallow, or give --baseline") from failure
+            raise Missing(f"needs commit {commit}: run git fetch --unshallow, or give --baseline") from failure
         tree.parent.mkdir(exist_ok=True)
         with tempfile.TemporaryDirectory(dir=tree.parent) as scratch:
-            call("git", "archive", "--prefix=tree/", "-o", f"{scratch}/tree.tar", RELEASE_COMMIT, cwd=ROOT)
+            call("git", "archive", "--prefix=tree/", "-o", f"{scratch}/tree.tar", commit, cwd=ROOT)
             call("tar", "-xf", "tree.tar", cwd=Path(scratch))
             Path(scratch, "tree").rename(tree)
     return build(tree, targets, jobs)

@@ -39,8 +39,11 @@ class Trial:
         killer, proof = describe(kind, text, arguments)
         if code not in NOTICED or not killer:
             raise Broken(f"{program} {' '.join(arguments)}: exit code {code}")
-        # One seed alone may prove too little, which is exit code 3; that matters where the mutant is that the seeds do.
-        if self.runner.run(self.builder.clean(program), *proof)[0] not in {0, TOO_GENTLE} - {code}:
+        # One seed alone, or a sweep of short runs, may prove too little. That notices a mutant only if the clean program proves enough.
+        clean_code = self.runner.run(self.builder.clean(program), *proof)[0]
+        if code == clean_code == TOO_GENTLE:
+            return "", text
+        if clean_code not in {0, TOO_GENTLE}:
             raise Broken(f"not clean without the mutant: {program} {' '.join(map(str, proof))}")
         return killer, text
 

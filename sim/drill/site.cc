@@ -21,7 +21,8 @@ Result<void> remove_tree(Fiber& fiber, Disk& disk, const std::string& path) {
 
 }  // namespace
 
-Site::Site(const DrillScene& scene) : world_(scene.cluster.rng().next(), scene.stacks) {
+Site::Site(const DrillScene& scene)
+    : outer_world_(scene.cluster.world()), world_(scene.cluster.rng().next(), scene.stacks) {
     Rng speeds = world_.stream("run", "personality");
     world_.network().set_speed(net_speed(scene.params));
     world_.set_wall_start_unix_ms(
@@ -65,6 +66,7 @@ Site::Site(const DrillScene& scene) : world_(scene.cluster.rng().next(), scene.s
 Site::~Site() {
     for (const auto& broker : brokers_)
         power_off(*broker);
+    outer_world_.trace(world_.trace_hash());
 }
 
 void Site::power_off(BrokerNode& broker) {

@@ -44,6 +44,7 @@ class Site {
     Result<void> finish(const Result<void>& done);
 
   private:
+    SimWorld& outer_world_;  // whose trace hash covers this one's
     SimWorld world_;
     DrillCluster::Brokers brokers_;
     std::optional<DrillCluster> cluster_;

@@ -25,6 +25,10 @@ constexpr double SWARM_WEAK_PERCENT_MAX = 10;
 constexpr std::size_t JUDGED_SEEDS_MIN = 50;
 constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26, 27, 28};
 constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
+// In so many default seeds, every checker judges. The rarest does so in one seed of twenty.
+constexpr std::size_t ALL_CHECKERS_SEEDS_MIN = 200;
+// A single broker gives these nothing to judge.
+constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 85};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
 
 bool is_digit(char c) {
@@ -48,6 +52,32 @@ bool has_availability_trials(const RunOptions& run) {
     if (const auto pin = run.pins.find("availability"); pin != run.pins.end())
         return pin->second != 0;
     return run.nemesis != "none" && Params(run.seed, run.pins)[SCENARIO_VERSION_PARAMETER] >= 9;
+}
+
+// Any other pin or nemesis may turn off what a checker needs.
+bool is_default_scenario(const RunOptions& run) {
+    return run.nemesis == "swarm" && std::ranges::all_of(run.pins, [](const auto& pin) {
+               return pin.first == "nodes" || pin.first == "wide";
+           });
+}
+
+std::vector<int> expected_checkers(const RunOptions& run, std::size_t seed_count,
+                                   bool has_clusters) {
+    std::vector<int> expected;
+    if (seed_count >= ALL_CHECKERS_SEEDS_MIN && is_default_scenario(run)) {
+        for (const CheckerInfo& checker : checker_list()) {
+            const int number = checker.number;
+            if (number == HANDLER_PROTOCOL_CHECKER || number == USER_CHECK_CHECKER) continue;
+            if (has_clusters || std::ranges::count(NEVER_ON_ONE_NODE, number) == 0)
+                expected.push_back(number);
+        }
+        return expected;
+    }
+    expected.assign(std::begin(CHECKERS), std::end(CHECKERS));
+    if (has_clusters)
+        expected.insert(expected.end(), std::begin(CLUSTER_CHECKERS), std::end(CLUSTER_CHECKERS));
+    if (has_clusters && has_availability_trials(run)) expected.push_back(AVAILABILITY_CHECKER);
+    return expected;
 }
 
 }  // namespace
@@ -152,11 +182,7 @@ std::vector<std::string> Tally::too_gentle() const {
         if (share < FAMILY_PERCENT_MIN)
             reasons.push_back(fmt::format("{} fires in {:.0f} % of the seeds", name, share));
     }
-    std::vector<int> expected(std::begin(CHECKERS), std::end(CHECKERS));
-    if (has_clusters())
-        expected.insert(expected.end(), std::begin(CLUSTER_CHECKERS), std::end(CLUSTER_CHECKERS));
-    if (has_clusters() && has_availability_trials(run_)) expected.push_back(AVAILABILITY_CHECKER);
-    for (const int checker : expected) {
+    for (const int checker : expected_checkers(run_, seed_count(), has_clusters())) {
         const bool is_off = (checker == 16 && !checks_determinism_) ||
                             (checker == 26 && has_only_released_clients(run_));
         const auto judged = checks_.find(checker);

@@ -7,6 +7,8 @@
 #include <fstream>
 #include <optional>
 
+#include "sim/base/checker_names.h"
+
 namespace mortar::sim::sweep_test {
 namespace {
 
@@ -156,6 +158,23 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
         reports_.push_back(reports_[0]);
         reports_.back().seed = reports_.size();
     }
+    for (const CheckerInfo& checker : checker_list())
+        reports_[1].checks[checker.number] = 1;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+}
+
+TEST_F(SweepRules, every_checker_must_judge_in_200_default_seeds) {
+    while (reports_.size() < 199)
+        reports_.push_back(good_report(reports_.size() + 1));
+    for (const CheckerInfo& checker : checker_list())
+        reports_[0].checks[checker.number] = checker.number == 81 ? 0 : 1;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+    reports_.push_back(good_report(200));
+    EXPECT_EQ(judge(), EXIT_VACUOUS);
+    pins_["groups"] = 1;
+    EXPECT_EQ(judge(), EXIT_CLEAN);
+    pins_.erase("groups");
+    reports_[1].checks[81] = 1;
     EXPECT_EQ(judge(), EXIT_CLEAN);
 }
 

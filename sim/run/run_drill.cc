@@ -61,6 +61,11 @@ class Outages {
     std::uint64_t expected_restarts_ = 0;
 };
 
+// The code of an unmet expectation is always TIMED_OUT, which would mislead.
+std::string describe_failure(const Error& error) {
+    return error.detail.starts_with("expected: ") ? error.detail : error.to_string();
+}
+
 }  // namespace
 
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
@@ -112,7 +117,7 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
             state.violations.report(
                 checker, promise,
                 fmt::format("{}={}: {}", kind, Params::script_name(kind, number),
-                            checks.error().to_string()));
+                            describe_failure(checks.error())));
     };
     run_scripted("availability", availability, run_availability_trial, AVAILABILITY_CHECKER,
                  "clients go on while a fault lasts");

@@ -4,7 +4,7 @@
 //           A running backup is in the catalog, and retention keeps what it has yet to copy. Only the leader knows how far it
 //           is: a new one keeps everything until the next request. Storage format 1 has no retention and stores nothing.
 // Errors:   OUT_OF_RANGE: the manifest or the records are gone. UNKNOWN_TOPIC: the topic was deleted. QUORUM_LOST: retry.
-//           DIVERGENT_COMMITTED for a corrupt log without peers; those of MetadataLog::propose.
+//           DIVERGENT_COMMITTED for a corrupt log without peers; those of offline_error and MetadataLog::propose.
 //           UPGRADE_REQUIRED: the client's format cannot hold a gap, a message, a transaction or a compacted topic.
 // Suspends: serve, end_idle.
 #pragma once

@@ -162,7 +162,7 @@ class Producer : private LinkHandler {
         std::optional<Error> reset_error;
         int failure_count = 0;
         MonoTime retry_at;
-        MonoTime avoided_until;        // by messages without a key, because it was offline
+        MonoTime avoided_until;        // by messages without a key, while it is unavailable
         std::optional<Error> refusal;  // of the first message, since one was stored
         std::string loss;              // why a connection ended, likewise
     };

@@ -1,5 +1,6 @@
 // Appender is the one way in which a leader adds new records to a partition: messages, batches, markers, chunks, imported ranges and
-// dead letters. It gives each the time and the leader epoch, and the extensions that searches by time need.
+// dead letters. It gives each the time and the leader epoch, and the extensions that searches by time need. The delivery ledger and
+// the stand-ins for lost records are written without it.
 // Errors: QUORUM_LOST if the log has failed. Nothing is appended then.
 #pragma once
 

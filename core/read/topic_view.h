@@ -1,6 +1,6 @@
 // TopicView says which messages of a topic a client may see: those that are committed and that retention has not removed.
 // Errors:   UNKNOWN_TOPIC, UNKNOWN_PARTITION, METADATA_QUARANTINED, OUT_OF_RANGE; QUORUM_LOST for a partition that is closed
-//           or being repaired, and DIVERGENT_COMMITTED for a corrupt one without peers.
+//           or being repaired, and DIVERGENT_COMMITTED for a corrupt one without peers. For an offline one, see offline_error.
 // Suspends: the waits. Pointers are valid until the next suspension.
 #pragma once
 

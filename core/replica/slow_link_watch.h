@@ -2,6 +2,7 @@
 // While records are unconfirmed, it sends empty PROBEs behind them. A follower responds when it reads one, so their delay is that
 // of the link and not of a disk. If they are late to every follower, the links may still all be equally slow, or the load too
 // high for any leader. The followers therefore measure the link between them, and the leader resigns only if that is much faster.
+// The time for which a busy leader leaves the replies unread does not count as delay.
 #pragma once
 
 #include <map>

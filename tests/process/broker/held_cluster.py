@@ -11,7 +11,8 @@ import urllib.request
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
-sys.path.insert(0, str(ROOT / "tools/python"))
+sys.path[:0] = [str(ROOT / "tools/python"), str(ROOT / "tests/process/lib")]
+from file_order import in_numeric_order
 from mortarmq import Client, Refused
 
 PATIENCE_SECONDS = 60
@@ -80,7 +81,7 @@ class Node:
 
 def files_with(paths, value):
     found = []
-    for path in sorted(paths):
+    for path in in_numeric_order(paths):
         # A running broker may replace a file.
         with contextlib.suppress(FileNotFoundError):
             if value in path.read_bytes():

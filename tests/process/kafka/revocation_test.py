@@ -14,6 +14,7 @@ from rights_case import RightsCase, allow, allow_administration
 from codec import encode
 from connection import CLOSED
 from declare_manage import CONNECT, DECLARE
+from file_order import in_numeric_order
 from relay import Relay
 from security_scenarios import GROUP, credential
 
@@ -129,7 +130,8 @@ class Revocation(RightsCase):
         self.cli("tokens", "revoke", "doomed", "--yes")
         self.cluster.create_topic("later")
         node.kill()
-        changes = re.findall("topic_created|token_revoked", self.run_program(BIN / "mortarmq-dump", *sorted(node.data.glob("metadata/*.mml"))))
+        logs = in_numeric_order(node.data.glob("metadata/*.mml"))
+        changes = re.findall("topic_created|token_revoked", self.run_program(BIN / "mortarmq-dump", *logs))
         self.assertEqual(changes[changes.index("token_revoked"):], ["token_revoked", "topic_created"])
 
     def test_a_waiting_join_ends_with_its_acl(self):

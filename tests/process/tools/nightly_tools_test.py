@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""The parts of the nightly job that need no build: the mutant format, seed recipes, and the verdict on speed."""
+"""The parts of the nightly job that need no build: the mutant format, the switches of mutants, and the verdict on speed."""
 import json
+import os
 import pathlib
 import subprocess
 import sys
@@ -11,7 +12,7 @@ ROOT = pathlib.Path(sys.argv.pop(1)).resolve()
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(ROOT / "tools/dev/mutation"))
 from mutant_file import Broken, Mutant, Sources, describe_change, tokens
-from seed_search import Recipe, SeedFile, ends_in_older_format, replay_arguments, seeds_that_reach
+from switches import alternatives, with_switches
 
 SOURCE = """void save() {
     write(file, "a // b");
@@ -42,9 +43,8 @@ class MutantFormat(InDirectory):
     def test_survives_a_move_a_comment_and_reformatting(self):
         change = describe_change(Sources({"core/a.cc": SOURCE}), "core/a.cc", SOURCE.replace("    sync(file);\n    reply", "    reply"))
         self.write("core/moved/b.cc", SOURCE.replace("{\n    sync(file);", "{  // first\n  sync(\n file);"))
-        mutated = self.mutant(change).mutated()
-        self.assertEqual(list(mutated), ["core/moved/b.cc"])
-        self.assertEqual(tokens(mutated["core/moved/b.cc"]), tokens(SOURCE.replace("sync(file);\n    reply", "reply")))
+        [(path, _, body)] = alternatives(self.mutant(change))
+        self.assertEqual((path, tokens(body)), ("core/moved/b.cc", tokens("reply();")))
 
     def test_refuses_what_would_plant_nothing_or_another_bug(self):
         self.write("core/a.cc", SOURCE)
@@ -55,11 +55,16 @@ class MutantFormat(InDirectory):
             with self.subTest(change), self.assertRaisesRegex(Broken, why):
                 self.mutant(change).check()
 
-    def test_refuses_a_mutant_that_only_unit_tests_catch(self):
+    def test_a_seed_file_that_names_a_mutant_is_its_regression(self):
         self.write("core/a.cc", SOURCE)
-        self.mutant("-reply();\n", "unit A.*; sweep 1..200").check()
-        with self.assertRaisesRegex(Broken, "only unit tests"):
-            self.mutant("-reply();\n", "unit A.*").check()
+        self.write("seeds/one.seed", "# A bug.\nmutant m\n")
+        self.write("seeds/other.seed", "# Another bug.\nmutant m2\n")
+        self.assertEqual(self.mutant("-reply();\n", "unit A.*").catchers, ["replay seeds/one.seed", "unit A.*"])
+
+    def test_refuses_a_mutant_without_a_catcher(self):
+        self.write("core/a.cc", SOURCE)
+        with self.assertRaisesRegex(Broken, "no file in seeds/ names it"):
+            self.mutant("-reply();\n", "").check()
 
     def test_the_list_ends_quietly_at_a_closed_pipe(self):
         with subprocess.Popen([ROOT / "tools/mutants", "--list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as listing:
@@ -72,28 +77,56 @@ class MutantFormat(InDirectory):
             self.mutant("-reply();\n", "sweep 1..9 --set scenario_version=3").check()
 
 
-class SeedRecipes(InDirectory):
-    def test_an_old_file_keeps_its_single_broker(self):
-        file = SeedFile.read(self.write("a.seed", "# bug\nversion 2\nseed 4\nnemesis none\ndrawn-from kill\npin groups 0\n"))
-        self.assertEqual(file.recipe, Recipe.parse("sweep 1..9 --nemesis kill --nodes 1 --set groups=0"))
+PROGRAM = """#include <cstdio>
+constexpr int LIMIT = 3;
+struct Pair { int first; int second; };
+int main() {
+    int sum = 0;
+    for (int i = 0; i < LIMIT; ++i) {
+        if (i == 1) continue;  // not the second
+        const Pair pair{i, 10};
+        sum += pair.first + pair.second;
+    }
+    switch (sum) {
+        case 0: std::puts("never"); break;
+        default: sum += 100;
+    }
+    if (sum > 1000) { sum = 0; } else { sum += 1000; }
+    std::printf("%d line %d", sum, __LINE__);
+}
+"""
 
-    def test_only_the_files_of_handler_runs_get_a_handler(self):
-        kinds = {(path.parent.name, "--handler" in replay_arguments(path)) for path in ROOT.glob("seeds/**/*.seed")}
-        self.assertEqual(kinds, {("seeds", False), ("handler", True)})
 
-    def test_a_run_that_is_raised_to_the_newest_format_counts_as_current(self):
-        report = "    a comment on format 1\n    scrub_pause_ms     500  ms       format          {}\n    1  format: a directory is converted\n"
-        self.assertEqual([ends_in_older_format(report.format(plan)) for plan in range(1, 7)], [True] * 3 + [False] * 3)
-        self.assertRaises(Broken, ends_in_older_format, "clean")
+class Switches(InDirectory):
+    CHANGES = (("statement", "-if (i == 1) continue;\n", 1133),
+               ("initializer", "-pair{i, 10};\n+pair{i, 20};\n", 1142),
+               ("label", "-default: sum += 100;\n+default: sum += 200;\n", 1222),
+               ("two-blocks", " int sum = 0;\n+const int extra = 2;\n\n-sum += 1000;\n+sum += extra;\n", 124),
+               ("braces", "-{ sum = 0; } else { sum += 1000; }\n+sum = 0;\n", 122))
 
-    def test_only_the_pin_of_an_older_format_exempts_a_file(self):
-        options = ["", "--set format=2", "--set format=4", "--set format=5"]
-        self.assertEqual([Recipe.parse(each).pins_older_format() for each in options], [False, True, False, False])
+    def mutant(self, name, change):
+        return Mutant(self.write(f"tests/mutants/{name}.mutant", f"Plants: a bug\nCaught by: sweep 1..2\n\n{change}"))
 
-    def test_only_clean_runs_with_every_whole_event_count(self):
-        state = self.write("state", "sim-state 1 --nemesis swarm\n1 0 9 catch%5Fup%3A_a:1\n2 1 9 catch%5Fup%3A_a:1,b:1\n"
-                                    "3 0 9 b:2,catch%5Fup%3A_a:1\n4 0 9 catch%5Fup%3A_a_b:1,b:1\n")
-        self.assertEqual(seeds_that_reach(state, ["catch_up: a", "b"]), [3])
+    def run_program(self, **environment):
+        return subprocess.run([self.root / "program"], env=os.environ | environment, capture_output=True, text=True, check=False)
+
+    def test_one_program_has_each_mutant_and_counts_how_often_it_is_reached(self):
+        self.write("core/main.cc", PROGRAM)
+        self.write("core/base/assert.cc", "")
+        for path, text in with_switches([self.mutant(name, change) for name, change, _ in self.CHANGES]).items():
+            self.write(path, text)
+        subprocess.run(["c++", "-std=c++20", "-I.", "-o", "program", "core/main.cc", "core/base/assert.cc"], cwd=self.root, check=True)
+        self.assertEqual(self.run_program(MORTAR_MUTANT_HITS=str(self.root / "hits")).stdout, "1122 line 16")
+        self.assertEqual((self.root / "hits").read_text(), "statement 3\ninitializer 2\nlabel 1\ntwo-blocks 1\nbraces 1\n")
+        for name, _, total in self.CHANGES:
+            self.assertEqual(self.run_program(MORTAR_MUTANT=name).stdout.split()[0], str(total), name)
+        self.assertEqual(self.run_program(MORTAR_MUTANT="misspelled").returncode, 2)
+
+    def test_an_edit_outside_a_function_is_refused(self):
+        self.write("core/main.cc", PROGRAM)
+        for change in "-LIMIT = 3;\n+LIMIT = 4;\n", "-int second;\n":
+            with self.subTest(change), self.assertRaisesRegex(Broken, "inside one function body"):
+                alternatives(self.mutant("outside", change))
 
 
 class Speed(InDirectory):

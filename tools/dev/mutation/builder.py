@@ -1,23 +1,16 @@
-"""Builds a program with a mutant in it: compiles the changed file alone and links it ahead of the ordinary build's objects.
-
-The original of that file is part of a unity batch, whose other files may have inlined its functions. So the batch is compiled once
-more with -fPIC -fsemantic-interposition, under which GCC neither inlines nor analyses a function that the linker could replace.
-"""
-import functools
-import json
+"""Builds the programs of a copy of the tree in which some files are rewritten. The compiler cache shares the rest with build/."""
 import os
 import pathlib
 import re
-import shlex
-import shutil
 import subprocess
 import tempfile
 import threading
 
-from mutant_file import ROOT, Broken, Mutant
+from mutant_file import ROOT, Broken
 
-BUILD = ROOT / "build"
 HANG_SECONDS = 3600
+IN_EVERY_PROGRAM = "core/base/assert.cc"
+REWRITTEN_SUFFIX = ".rewritten"
 
 
 class Runner:
@@ -26,110 +19,74 @@ class Runner:
     def __init__(self) -> None:
         self.cpu = 0.0
 
-    def run(self, *command: object, cwd: pathlib.Path = ROOT) -> tuple[int, str]:
+    def run(self, *command: object, **environment: str) -> tuple[int, str]:
         with tempfile.TemporaryFile("w+", errors="replace") as log:
-            process = subprocess.Popen(["timeout", "--foreground", str(HANG_SECONDS), *map(str, command)], cwd=cwd,
-                                       stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
+            process = subprocess.Popen(["timeout", "--foreground", str(HANG_SECONDS), *map(str, command)], cwd=ROOT,
+                                       env=os.environ | environment, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT)
             _, status, used = os.wait4(process.pid, 0)
             process.returncode = code = os.waitstatus_to_exitcode(status)
             self.cpu += used.ru_utime + used.ru_stime
             log.seek(0)
             return code if code >= 0 else 128 - code, log.read()
 
-    def check(self, *command: object, cwd: pathlib.Path = ROOT) -> str:
-        code, text = self.run(*command, cwd=cwd)
-        if code != 0:
-            errors = [line for line in text.splitlines() if re.search("error|FAILED", line)]
-            raise Broken(f"does not build: {(errors or [text[-200:]])[0]}")
-        return text
+
+def check_build(*command: object) -> None:
+    code, text = Runner().run(*command)
+    if code != 0:
+        errors = [line for line in text.splitlines() if re.search("error|Error", line) and " -Werror" not in line]
+        raise Broken("does not build:\n" + ("\n".join(errors) or text[-500:]))
+
+
+def without_warnings(files: dict[str, str]) -> dict[str, str]:
+    """A planted bug may leave a variable unused. Only an included file can tell the compiler to ignore that."""
+    wrapped = {}
+    for path, text in files.items():
+        wrapped[path] = f'#include "{path}{REWRITTEN_SUFFIX}"\n'
+        wrapped[path + REWRITTEN_SUFFIX] = "#pragma GCC system_header\n" + text.replace("#line 1\n", f'#line 1 "{path}"\n', 1)
+    return wrapped
+
+
+def copy_tree(tree: pathlib.Path, rewritten: dict[str, str]) -> None:
+    """Touches only the files that differ, so that a build after an edit is short."""
+    listed = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT, text=True)
+    paths = {path for path in listed.split("\0") if (ROOT / path).is_file()} | set(rewritten)
+    for path in paths:
+        content = rewritten[path].encode() if path in rewritten else (ROOT / path).read_bytes()
+        target = tree / path
+        if not target.is_file() or target.read_bytes() != content:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(content)
+            target.chmod((ROOT / path).stat().st_mode if (ROOT / path).exists() else 0o644)
+    for directory in {path.partition("/")[0] for path in paths}:
+        for file in (tree / directory).rglob("*"):
+            if file.is_file() and str(file.relative_to(tree)) not in paths:
+                file.unlink()
 
 
 class Builder:
-    def __init__(self, work: pathlib.Path, programs: set[str], jobs: int) -> None:
-        """Brings the unmodified programs in build/ up to date."""
-        if not (BUILD / "build.ninja").is_file():
-            Runner().check("cmake", "--preset", "release")
-        Runner().check("cmake", "--build", BUILD, "-j", jobs, "--target", *sorted(programs))
-        self.work = work
-        self.units = json.loads((BUILD / "compile_commands.json").read_text())
-        self.built: set[pathlib.Path] = set()
+    def __init__(self, tree: pathlib.Path, rewritten: dict[str, str], jobs: int) -> None:
+        """rewritten: by path, texts in which the line `#line 1` precedes the file's own first line."""
+        copy_tree(tree, without_warnings(rewritten))
+        self.tree, self.jobs = tree, jobs
+        self.built: set[str] = set()
         self.lock = threading.Lock()
+        cache = ROOT / "build/CMakeCache.txt"
+        has_werror = cache.is_file() and "MORTAR_WERROR:BOOL=ON" in cache.read_text()
+        check_build("cmake", "-S", tree, "--preset", "release", f"-DMORTAR_WERROR={'ON' if has_werror else 'OFF'}")
 
-    @staticmethod
-    def clean(program: str) -> pathlib.Path:
-        return BUILD / "bin" / program
-
-    def build(self, mutant: Mutant, program: str, runner: Runner) -> pathlib.Path:
-        overlay = self.work / mutant.name
-        binary = overlay / f"mutated-{program}"
-        if binary in self.built:
-            return binary
-        texts = mutant.mutated()
-        for path, text in texts.items():
-            (overlay / path).parent.mkdir(parents=True, exist_ok=True)
-            (overlay / path).write_text(text)
-        link = link_command(program)
-        changed: list[pathlib.Path] = []
-        unchanged: list[pathlib.Path] = []
-        for path in texts:
-            for unit in self.units_with(path, program):
-                output = overlay / f"{len(changed)}.o"
-                source = unit["file"] if path.endswith(".h") else overlay / path
-                compile_unit(runner, unit, source, output, f"-I{overlay}", f"-ffile-prefix-map={overlay}/=")
-                changed.append(output)
-                if not path.endswith(".h") and unit["file"] != str(ROOT / path):
-                    unchanged.append(self.replaceable(unit, runner))
-        link[link.index("-o") + 1] = str(binary)
-        runner.check(link[0], *changed, *dict.fromkeys(unchanged), *link[1:], "-Wl,--allow-multiple-definition,--strip-debug", cwd=BUILD)
-        self.built.add(binary)
-        return binary
-
-    def discard(self, mutant: Mutant) -> None:
-        shutil.rmtree(self.work / mutant.name, ignore_errors=True)
-
-    def units_with(self, path: str, program: str) -> list[dict[str, str]]:
-        """The program's translation units that include the file."""
-        objects = objects_by_source(program).get(str(ROOT / path), set())
-        units = [unit for unit in self.units if re.findall(r" -o (\S+)", unit["command"])[0] in objects]
-        if not units:
-            raise Broken(f"{program} is not built from {path}")
-        return units
-
-    def replaceable(self, unit: dict[str, str], runner: Runner) -> pathlib.Path:
-        output = self.work / "batches" / (os.path.relpath(unit["file"], BUILD).replace("/", "_") + ".o")
+    def program(self, name: str) -> pathlib.Path:
+        """Builds it when it is first asked for."""
         with self.lock:
-            if output not in self.built:
-                output.parent.mkdir(parents=True, exist_ok=True)
-                compile_unit(runner, unit, unit["file"], output, "-fPIC", "-fsemantic-interposition")
-                self.built.add(output)
-        return output
+            if name not in self.built:
+                check_build("cmake", "--build", self.tree / "build", "-j", self.jobs, "--target", name, "--", "-k", "0")
+                self.built.add(name)
+        return self.tree / "build/bin" / name
 
-
-def compile_unit(runner: Runner, unit: dict[str, str], source: object, output: pathlib.Path, *flags: str) -> None:
-    """-O1 compiles in about half the time, and a seed's trace does not depend on the optimization."""
-    compiler, *words = shlex.split(unit["command"])
-    cache = ["env", f"CCACHE_BASEDIR={ROOT}", "CCACHE_NOHASHDIR=1", "CCACHE_SLOPPINESS=pch_defines,time_macros", "ccache"]
-    runner.check(*(cache if shutil.which("ccache") else []), compiler, *flags, *words[:words.index("-o")], "-O1", "-g0", "-w",
-                 "-o", output, "-c", source, cwd=BUILD)
-
-
-@functools.cache
-def commands(program: str) -> str:
-    return Runner().check("ninja", "-t", "commands", program, cwd=BUILD)
-
-
-def link_command(program: str) -> list[str]:
-    line = commands(program).splitlines()[-1]
-    return shlex.split(next(part for part in line.split(" && ") if f" -o bin/{program} " in part))
-
-
-@functools.cache
-def objects_by_source(program: str) -> dict[str, set[str]]:
-    objects = re.findall(r" -o (\S+\.o) ", commands(program))
-    found: dict[str, set[str]] = {}
-    for line in Runner().check("ninja", "-t", "deps", *objects, cwd=BUILD).splitlines():
-        if not line.startswith(" "):
-            output = line.partition(":")[0]
-        elif not line.startswith("    /usr/"):
-            found.setdefault(os.path.normpath(BUILD / line.strip()), set()).add(output)
-    return found
+    def check_same_runs(self) -> None:
+        """With no mutant turned on, the simulator must do exactly what the ordinary one does."""
+        if not (ROOT / "build/build.ninja").is_file():
+            check_build("cmake", "--preset", "release")
+        check_build("cmake", "--build", ROOT / "build", "-j", self.jobs, "--target", "sim")
+        ordinary, planted = (Runner().run(sim, "hashes", "--seeds", "1..10") for sim in (ROOT / "build/bin/sim", self.program("sim")))
+        if ordinary[0] != 0 or ordinary != planted:
+            raise Broken("with no mutant turned on, the trace hashes are not those of build/bin/sim")

@@ -1,89 +1,111 @@
-"""Runs the catchers of a mutant until one notices the bug."""
+"""Runs the catchers of a mutant: each of its regressions, and its searches until one notices the bug."""
+import collections
 import dataclasses
 import re
 
 from builder import Builder, Runner
 from mutant_file import Broken, Mutant
+from reach import Reach
 
-PROGRAMS = {"sweep": "sim", "replay": "sim", "crashpoints": "sim", "unit": "unit_tests"}
 NOTICED = (1, 3, 4, 5, 134, 136, 139)  # exit codes
 TOO_GENTLE = 3
-STARTS_APART = 100_000  # seeds
-ROUND_SEEDS = 50  # of each start; enough for a sweep to tell whether it was too gentle
+REGRESSIONS = ("replay", "unit")
+RECORDED_SEEDS = 100  # at a time
+SHARING_MUTANTS_MIN = 8  # recording costs a clean sweep, which pays only if so many mutants use it
 
 
 @dataclasses.dataclass
 class Verdict:
     verdict: str  # killed, SURVIVED or BROKEN
     by: str
-    seeds: str = "-"  # how many it took
-    seed: int | None = None  # the one that failed
+    seeds: str = "-"  # how many were run
+
+
+def sweep_options(catcher: str) -> str:
+    return " ".join(catcher.split()[2:])
+
+
+class Bench:
+    """What the trials of one run share."""
+
+    def __init__(self, builder: Builder, reach: Reach, catchers: list[str], seeds_max: int | None) -> None:
+        self.builder, self.reach, self.seeds_max = builder, reach, seeds_max
+        self.sweep_counts = collections.Counter(sweep_options(catcher) for catcher in catchers if catcher.startswith("sweep "))
+        # A seed that has exposed one bug in a file is likely to expose the next.
+        self.killers: dict[tuple[str, str], list[int]] = collections.defaultdict(list)
 
 
 class Trial:
     """One mutant against its catchers."""
 
-    def __init__(self, builder: Builder, mutant: Mutant, starts: int = 1, seeds_max: int | None = None) -> None:
-        self.builder, self.mutant, self.starts, self.seeds_max = builder, mutant, starts, seeds_max
+    def __init__(self, bench: Bench, mutant: Mutant) -> None:
+        self.bench, self.mutant = bench, mutant
         self.runner = Runner()
+        self.seed_count = 0
 
-    def run(self, program: str, *arguments: object) -> tuple[int, str]:
-        return self.runner.run(self.builder.build(self.mutant, program, self.runner), *arguments)
-
-    def catch(self, kind: str, arguments: list[str]) -> tuple[str, str]:
+    def catch(self, kind: str, arguments: list[str], is_known_clean: bool = False) -> tuple[str, str]:
         """Who noticed, or nobody (""), and the output."""
-        program = PROGRAMS[kind]
-        code, text = self.run(program, *arguments)
-        if code == 0 or code == TOO_GENTLE and not (kind == "sweep" and self.mutant.name.startswith("harness-")):
+        program = self.bench.builder.program("unit_tests" if kind == "unit" else "sim")
+        code, text = self.runner.run(program, *arguments, MORTAR_MUTANT=self.mutant.name)
+        if code == 0 or code == TOO_GENTLE and (is_known_clean or not (kind == "sweep" and self.is_of_harness())):
             return "", text
         killer, proof = describe(kind, text, arguments)
         if code not in NOTICED or not killer:
-            raise Broken(f"{program} {' '.join(arguments)}: exit code {code}")
+            raise Broken(f"{program.name} {' '.join(arguments)}: exit code {code}")
+        if is_known_clean:
+            return killer, text
         # One seed alone, or a sweep of short runs, may prove too little. That notices a mutant only if the clean program proves enough.
-        clean_code = self.runner.run(self.builder.clean(program), *proof)[0]
+        clean_code = self.runner.run(program, *proof)[0]
         if code == clean_code == TOO_GENTLE:
             return "", text
         if clean_code not in {0, TOO_GENTLE}:
-            raise Broken(f"not clean without the mutant: {program} {' '.join(map(str, proof))}")
+            raise Broken(f"not clean without the mutant: {program.name} {' '.join(proof)}")
         return killer, text
 
-    def sweep_once(self, first: int, last: int, options: list[str]) -> Verdict | None:
-        killer, text = self.catch("sweep", ["sweep", "--seeds", f"{first}..{last}", "--jobs", "1", "--stop-after", "1", *options])
-        if not killer:
-            return None
-        seed = re.search(r"seed (\d+): [\w-]+ \(checker", text)
-        return Verdict("killed", killer, re.findall(r"^seeds (\d+) in", text, re.MULTILINE)[0], int(seed[1]) if seed else None)
+    def is_of_harness(self) -> bool:
+        return self.mutant.name.startswith("harness-")
 
-    def sweep(self, seeds: str, options: list[str]) -> Verdict:
-        """The verdict of the median start. All starts go on side by side until most have failed."""
-        first, last = map(int, seeds.split(".."))
-        count = min(last - first + 1, self.seeds_max or last)
-        kills: dict[int, Verdict] = {}
-        for done in range(0, count, ROUND_SEEDS):
-            for start in sorted(set(range(first, first + self.starts * STARTS_APART, STARTS_APART)) - set(kills)):
-                if kill := self.sweep_once(start + done, start + min(done + ROUND_SEEDS, count) - 1, options):
-                    kills[start] = dataclasses.replace(kill, seeds=str(done + int(kill.seeds)))
-            if len(kills) > self.starts // 2:
-                return sorted(kills.values(), key=lambda kill: int(kill.seeds))[self.starts // 2]
-        return Verdict("SURVIVED", "nobody", str(count))
+    def sweep_all(self, seeds: range, options: str) -> str:
+        killer, text = self.catch("sweep", sweep_arguments(seeds, options))
+        self.seed_count += int(re.findall(r"^seeds (\d+) in", text, re.MULTILINE)[0])
+        return killer
 
-    def judge(self, catchers: list[str], remembered: int | None = None) -> Verdict:
-        split = [catcher.split() for catcher in catchers]
-        for kind, *arguments in split:
-            if kind == "sweep" and remembered is not None and (kill := self.sweep_once(remembered, remembered, arguments[1:])):
-                return dataclasses.replace(kill, seeds="known")
-        verdict = Verdict("SURVIVED", "nobody")
-        for kind, *arguments in split:
-            if kind == "sweep":
-                verdict = self.sweep(arguments[0], arguments[1:])
-                if verdict.verdict == "killed":
-                    return verdict
-                continue
-            command = {"replay": ["replay", *arguments], "crashpoints": ["crashpoints", "--jobs", "1", *arguments],
-                       "unit": [f"--gtest_filter={''.join(arguments)}", "--gtest_fail_fast"]}[kind]
-            if killer := self.catch(kind, command)[0]:
-                return Verdict("killed", killer, "frozen" if kind == "replay" else "-")
-        return verdict
+    def sweep_reaching(self, seeds: range, options: str) -> str:
+        killers = self.bench.killers[options, self.mutant.replacements[0].path]
+        for first in seeds[::RECORDED_SEEDS]:
+            reaching = self.bench.reach.seeds_of(self.mutant.name, options, range(first, min(first + RECORDED_SEEDS, seeds.stop)))
+            for seed in sorted(reaching, key=lambda each: -killers.count(each)):
+                self.seed_count += 1
+                if killer := self.catch("sweep", [*sweep_arguments(range(seed, seed + 1), options), "--twice-every", "0"], True)[0]:
+                    killers.append(seed)
+                    return f"seed {seed}: {killer}"
+        return ""
+
+    def run_catcher(self, catcher: str) -> str:
+        kind, *arguments = catcher.split()
+        if kind != "sweep":
+            return self.catch(kind, {"replay": ["replay", *arguments], "crashpoints": ["crashpoints", "--jobs", "1", *arguments],
+                                     "unit": [f"--gtest_filter={''.join(arguments)}", "--gtest_fail_fast"]}[kind])[0]
+        first, last = map(int, arguments[0].split(".."))
+        seeds, options = range(first, last + 1)[:self.bench.seeds_max], sweep_options(catcher)
+        is_shared = self.bench.sweep_counts[options] >= SHARING_MUTANTS_MIN or self.bench.reach.has(options, seeds[:RECORDED_SEEDS])
+        # Only a whole sweep notices that a fault no longer fires, or that a checker no longer judges.
+        return self.sweep_reaching(seeds, options) if is_shared and not self.is_of_harness() else self.sweep_all(seeds, options)
+
+    def judge(self, catchers: list[str]) -> Verdict:
+        regressions = {catcher: self.run_catcher(catcher) for catcher in catchers if catcher.startswith(REGRESSIONS)}
+        if passing := [catcher for catcher, killer in regressions.items() if not killer]:
+            return Verdict("SURVIVED", f"a regression passes: {'; '.join(passing)}")
+        searches = [catcher for catcher in catchers if catcher not in regressions]
+        replays = [killer for catcher, killer in regressions.items() if catcher.startswith("replay")]
+        if replays or not searches:
+            return Verdict("killed", (replays or list(regressions.values()))[0])
+        killer = next(filter(None, map(self.run_catcher, searches)), "")
+        return Verdict("killed" if killer else "SURVIVED", killer or "nobody", str(self.seed_count))
+
+
+def sweep_arguments(seeds: range, options: str) -> list[str]:
+    return ["sweep", "--seeds", f"{seeds[0]}..{seeds[-1]}", "--jobs", "1", "--stop-after", "1", *options.split()]
 
 
 def describe(kind: str, text: str, arguments: list[str]) -> tuple[str, list[str]]:

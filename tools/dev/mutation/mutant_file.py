@@ -2,6 +2,7 @@
 import dataclasses
 import difflib
 import functools
+import itertools
 import pathlib
 import re
 
@@ -97,13 +98,32 @@ class Edit:
         return "".join(f"{mark}{line[indent:]}\n" for mark, line in lines)
 
 
+@dataclasses.dataclass(frozen=True, order=True)
+class Replacement:
+    path: str
+    start: int  # in characters
+    end: int
+    text: str
+
+
+@functools.cache
+def replays_by_mutant(root: pathlib.Path) -> dict[str, list[str]]:
+    """A regression's file names the mutants that bring its bug back."""
+    found: dict[str, list[str]] = {}
+    for path in sorted(root.glob("seeds/*.seed")):
+        for name in re.findall(r"^mutant (\S+)", path.read_text(), re.MULTILINE):
+            found.setdefault(name, []).append(f"replay {path.relative_to(root)}")
+    return found
+
+
 class Mutant:
     def __init__(self, path: pathlib.Path) -> None:
         self.name, self.root = path.stem, path.parents[2]
         head, _, self.change = path.read_text().partition("\n\n")
         fields = dict(re.findall(r"^(Plants|Caught by): (.+)$", head, re.MULTILINE))
         self.plants = fields.get("Plants", "")
-        self.catchers = re.split("; *", fields.get("Caught by", "").strip())
+        named = [catcher for catcher in re.split("; *", fields.get("Caught by", "").strip()) if catcher]
+        self.catchers = list(dict.fromkeys(replays_by_mutant(self.root).get(self.name, []) + named))
 
     def check(self) -> None:
         if not self.plants:
@@ -115,22 +135,20 @@ class Mutant:
                 raise Broken("its catcher pins scenario_version; mutants run the current scenario")
             if catcher.startswith("replay ") and not (self.root / catcher.split()[1]).is_file():
                 raise Broken(f"there is no {catcher.split()[1]}")
-        if all(catcher.startswith("unit ") for catcher in self.catchers):
-            raise Broken("only unit tests catch it; a mutant must prove a check of the simulator")
-        self.mutated()
+        if not self.catchers:
+            raise Broken("no line 'Caught by: ', and no file in seeds/ names it")
+        if not self.replacements:
+            raise Broken("it changes nothing")
 
-    def mutated(self) -> dict[str, str]:
-        """The text of each file that the mutant changes, with the bug."""
+    @functools.cached_property
+    def replacements(self) -> list[Replacement]:
+        """In the order of the source text."""
         sources = read_sources(self.root, directories_of(self.name))
         edits = [Edit.parse(paragraph) for paragraph in re.split(r"\n\s*\n", self.change.strip("\n"))]
-        texts: dict[str, str] = {}
-        limits: dict[str, int] = {}
-        for (path, start, end), added in sorted(((edit.locate(sources), edit.added) for edit in edits), reverse=True):
-            text = texts.get(path, sources.texts[path])
-            if end > limits.get(path, end):
-                raise Broken("two edits overlap")
-            texts[path], limits[path] = f"{text[:start]}\n{added}{text[end:]}", start
-        return texts
+        found = sorted(Replacement(*edit.locate(sources), edit.added) for edit in edits)
+        if any(one.path == other.path and one.end > other.start for one, other in itertools.pairwise(found)):
+            raise Broken("two edits overlap")
+        return found
 
 
 def all_mutants(root: pathlib.Path = ROOT) -> list[Mutant]:

@@ -672,6 +672,11 @@ const Delivery* Broker::delivery() const {
     return parts_->office == nullptr ? nullptr : parts_->office->delivery();
 }
 
+const PartitionLog* Broker::partition_log(PartitionKey key) const {
+    const Partition* partition = parts_->storage.partitions()->find(key);
+    return partition == nullptr ? nullptr : &partition->log();
+}
+
 ReplicaStatus Broker::replica_status() const {
     return parts_->replica == nullptr ? ReplicaStatus{} : parts_->replica->status();
 }

@@ -104,6 +104,8 @@ class Broker : public AdminState {
     const Catalog& catalog() const;
     // Nothing while this node does not lead.
     const Delivery* delivery() const;
+    // Null if this node does not have it.
+    const PartitionLog* partition_log(PartitionKey key) const;
     ReplicaStatus replica_status() const;
     std::optional<OfficeHeld> office_held() const;  // nothing while this node does not lead
 

@@ -118,6 +118,7 @@ class SimFile final : public File {
             failing ? static_cast<std::size_t>(disk_.rng_.below(std::min(room, total) + 1))
                     : std::min(room, total);
         if (room < total) disk_.injected_.lacked_space = true;
+        if (room < total) disk_.note_unfinished(operation.path);
         const std::uint64_t corruptions_before = disk_.corruption_count_;
         const std::uint64_t shape = disk_.rng_.below(3);
         const std::size_t at_once = shape == 0 ? 0 : shape == 1 ? reach / 2 : reach;
@@ -329,6 +330,7 @@ bool SimDisk::fails(const DiskOperation& operation, std::uint64_t per_mille) {
         per_mille = std::max(per_mille, faults_.failing_files.error_per_mille);
     const bool has_failed = is_scripted || (per_mille > 0 && rng_.chance_per_mille(per_mille));
     if (has_failed) injected_.failed_paths.emplace(operation.path);
+    if (has_failed && operation.op != DiskOp::READ) note_unfinished(operation.path);
     return has_failed;
 }
 
@@ -534,7 +536,24 @@ Result<std::unique_ptr<DiskLock>> SimDisk::lock(Fiber& fiber, const std::string&
     return held;
 }
 
+void SimDisk::note_unfinished(std::string_view path) {
+    unfinished_directories_.emplace(path.substr(0, path.rfind('/')));
+}
+
+void SimDisk::note_unsynced_files(const std::string& directory, const Inode& inode) {
+    if (inode.cached_names != inode.durable_names) unfinished_directories_.insert(directory);
+    const std::string prefix = directory.empty() ? "" : directory + "/";
+    for (const auto& [name, number] : inode.cached_names) {
+        if (state_.inode(number).is_folder) {
+            note_unsynced_files(prefix + name, state_.inode(number));
+        } else if (state_.is_dirty(number)) {
+            unfinished_directories_.insert(directory);
+        }
+    }
+}
+
 void SimDisk::on_kill() {
+    note_unsynced_files("", state_.inode(ROOT_INODE));
     // The kernel closes what the process held; fibers have done so already, objects outside of them
     // have not.
     state_.close_all();
@@ -550,6 +569,7 @@ void SimDisk::on_power_loss(const PowerImage& image) {
 
 void SimDisk::restore(DiskState image) {
     MORTAR_ASSERT(open_files_ == 0);
+    ++corruption_count_;
     state_ = std::move(image);
 }
 

@@ -167,6 +167,13 @@ class SimDisk : public Disk {
     std::size_t open_files() const { return open_files_; }
     // Since the node last started.
     const InjectedErrors& injected_errors() const { return injected_; }
+    // Whether a write to a file in that directory has failed, or was not synced when a process ended.
+    bool has_unfinished_write(const std::string& directory) const {
+        return unfinished_directories_.contains(directory);
+    }
+    void forget_unfinished_writes() { unfinished_directories_.clear(); }
+    // Whether it was ever corrupted, wiped or replaced by an image.
+    bool was_tampered_with() const { return corruption_count_ > 0; }
     void set_corruption_hook(CorruptionHook hook) { corruption_hook_ = std::move(hook); }
 
     // What survives a power loss for certain: names whose folder was synced, bytes as of the last
@@ -230,6 +237,8 @@ class SimDisk : public Disk {
 
     void on_kill();
     void on_power_loss(const PowerImage& image);
+    void note_unfinished(std::string_view path);
+    void note_unsynced_files(const std::string& directory, const Inode& inode);
 
     DiskOperation describe(Fiber& fiber, DiskOp op, std::string_view path);
     void before(Fiber& fiber, const DiskOperation& operation);
@@ -261,6 +270,7 @@ class SimDisk : public Disk {
     CorruptionHook corruption_hook_;
     std::uint64_t corruption_count_ = 0;
     InjectedErrors injected_;
+    std::set<std::string> unfinished_directories_;
     DiskState state_;
     std::uint64_t operations_ = 0;
     std::size_t open_files_ = 0;

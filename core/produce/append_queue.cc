@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/base/assert.h"
+
 namespace mortar {
 
 // Lives on the waiting fiber's stack.
@@ -55,7 +57,9 @@ Result<void> AppendQueue::wait(Fiber& fiber, Request request,
         if (room == Room::FREE) break;
         const MonoTime now = clock_.now();
         MonoTime until = deadline();
+        MORTAR_SOMETIMES(now >= until, "publish: the wait for a turn times out");
         if (now >= until) return make_error(ErrorCode::TIMED_OUT);
+        MORTAR_SOMETIMES(true, "publish: a request waits for its turn");
         if (room == Room::MEMORY_FULL) until = std::min(until, now + MEMORY_POLL_INTERVAL);
         Result<void> woken = entry.woken().wait(fiber, until);
         if (woken.is(ErrorCode::CANCELLED)) return woken;

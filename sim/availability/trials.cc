@@ -81,14 +81,16 @@ class AvailabilityTrial {
         return {};
     }
 
-    // The link carries a quarter to an eighth of the load.
+    // The link carries a quarter to an eighth of the load, or so little that what waits for it needs longer than the trial.
     Result<void> slow_down_link() {
         const Traffic& bulk = *MORTAR_TRY(watched_.add_traffic(
             {"bulk", draw_protocol(), draw_protocol(), milliseconds(40), TRIAL_LARGE_VALUE_BYTES}));
         MORTAR_TRY(watch_between(0, 1'000));
         BrokerNode& victim = *MORTAR_TRY(draw_victim());
-        const PathFault slow{.latency = {},
-                             .bytes_per_ms = bulk.bytes_per_second() / 1000 / rng_.between(4, 8)};
+        const std::int64_t divisor = rng_.one_in(2) ? rng_.between(4, 8) : rng_.between(20, 60);
+        const PathFault slow{
+            .latency = {},
+            .bytes_per_ms = std::max<std::int64_t>(bulk.bytes_per_second() / 1000 / divisor, 1)};
         if (rng_.one_in(2)) {
             watched_.break_peer_links(victim, Direction::BOTH, slow);
         } else {

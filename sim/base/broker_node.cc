@@ -44,7 +44,10 @@ CompactionOptions compaction_options(const Params& params) {
     CompactionOptions options;
     options.key_map_bytes = params["compaction_map_bytes"];
     options.chunk_bytes = params["compaction_chunk_bytes"];
-    options.step_bytes = CHUNKS_PER_STEP * options.chunk_bytes;
+    // With the larger sizes, a small table has only one step.
+    if (params["interruptions"] != 0) options.chunk_bytes /= 8;
+    options.chunk_bytes = std::max<std::uint64_t>(options.chunk_bytes, 64);
+    options.step_bytes = (params["interruptions"] == 2 ? 1 : CHUNKS_PER_STEP) * options.chunk_bytes;
     options.dirty_bytes_min = 1'024;
     options.grace = options.interval = RETENTION_EVERY;
     return options;
@@ -82,6 +85,10 @@ bool is_of_kafka_port(const SendInfo& send) {
 
 bool has_kafka(const Params& params) {
     return params["kafka"] != 0 && format_plan(params).first >= 3;
+}
+
+bool has_modern_members(const Params& params) {
+    return has_kafka(params) && params["kafka_protocol"] != 0 && format_plan(params).first >= 4;
 }
 
 bool has_large_group(const Params& params) {
@@ -127,6 +134,12 @@ BrokerOptions BrokerNode::options() const {
             static_cast<std::uint32_t>(params_["kafka_join_delay_ms"]);
         options.kafka_producer_epoch_max =
             static_cast<std::int16_t>(params_["transaction_epoch_max"]);
+    }
+    if (has_modern_members(params_)) {
+        options.config.kafka_consumer_session_timeout_ms =
+            static_cast<std::uint32_t>(KAFKA_SESSION_TIMEOUT.to_ms());
+        options.config.kafka_consumer_heartbeat_interval_ms =
+            static_cast<std::uint32_t>(KAFKA_HEARTBEAT_INTERVAL.to_ms());
     }
     if (count == 1) return options;
     options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));

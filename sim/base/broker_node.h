@@ -30,6 +30,8 @@ std::string kafka_address(std::size_t index, std::size_t count);
 bool is_of_kafka_port(const SendInfo& send);
 // Whether the brokers have a Kafka listener, which needs storage format 3 from the start.
 bool has_kafka(const Params& params);
+// Kafka consumers with group.protocol=consumer.
+bool has_modern_members(const Params& params);
 // Whether the run has a group with stand-by members, which needs storage format 2 from the start.
 bool has_large_group(const Params& params);
 // The brokers' setting group_members_max.

@@ -363,8 +363,12 @@ struct WorldView {
     // The broker's current process has met an injected I/O error or a full disk.
     std::function<bool(std::size_t broker)> has_disk_error = [](std::size_t) { return false; };
     std::function<bool(std::size_t broker)> is_stopping = [](std::size_t) { return false; };
-    // Brokers that have crashed since their last clean shutdown.
-    std::set<std::size_t> crashed = {};
+    // Whether a crash or an error has left a write in that directory unfinished since the broker's last clean shutdown.
+    std::function<bool(std::size_t broker, const std::string& directory)> has_unfinished_write =
+        [](std::size_t, const std::string&) { return false; };
+    // While that trim is reported: at least what it leaves of its topic, on the leader that proposed it. UINT64_MAX if unknown.
+    std::function<std::uint64_t(PartitionKey, Sequence through)> kept_bytes =
+        [](PartitionKey, Sequence) { return UINT64_MAX; };
     // The last sequence whose move to the companion is committed. Views of a log still show all that was ever in it.
     std::function<Sequence(PartitionKey)> compacted_through = [](PartitionKey) {
         return Sequence(0);

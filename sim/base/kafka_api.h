@@ -131,6 +131,24 @@ void add_partition(Topics<Partition>& topics, const std::string& name, Partition
     topics.back().partitions.push_back(std::move(partition));
 }
 
+// Of the whole response, or else of its first partition that has one.
+template <class Response>
+std::int16_t first_error_in(const Response& response) {
+    if constexpr (requires { response.error; }) {
+        return response.error;
+    } else if constexpr (requires { response.head.error; }) {
+        return response.head.error;
+    } else if constexpr (requires { response.topics[0].partitions[0].error; }) {
+        for (const auto& topic : response.topics) {
+            for (const auto& partition : topic.partitions) {
+                if (partition.error != NO_ERROR && partition.error != OPERATION_NOT_ATTEMPTED)
+                    return partition.error;
+            }
+        }
+    }
+    return NO_ERROR;
+}
+
 struct PartitionError {
     std::int32_t index = 0;
     std::int16_t error = 0;

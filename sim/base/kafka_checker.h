@@ -3,6 +3,7 @@
 #pragma once
 
 #include "sim/base/checker.h"
+#include "sim/base/kafka_calls.h"
 #include "sim/base/kafka_group_messages.h"
 #include "sim/base/kafka_messages.h"
 #include "sim/image/kafka_batch.h"
@@ -84,6 +85,11 @@ class KafkaChecker : public Checker {
     using Checker::Checker;
     KafkaChecker* as_kafka_checker() final { return this; }
 
+    // A broker has read the request.
+    virtual void on_call_arrived(const AnyKafkaCall&) {}
+    // Before the other events of that response.
+    virtual void on_call_answered(const AnyKafkaCall&) {}
+
     virtual void on_batch_sent(const kafka_wire::Batch&) {}
     virtual void on_batch_ok(KafkaTicks, PartitionKey, const kafka_wire::Batch&,
                              std::int64_t /*base_offset*/) {}
@@ -111,7 +117,6 @@ class KafkaChecker : public Checker {
     virtual void on_epoch_given(KafkaTicks, const std::string& /*transactional_id*/,
                                 kafka_wire::ProducerEpoch /*previous*/,
                                 kafka_wire::ProducerEpoch /*given*/) {}
-    virtual void on_transaction_timeout(Duration) {}
     virtual void on_transaction_write(KafkaTicks, const KafkaTransaction&,
                                       const KafkaTransaction::Write&) {}
     virtual void on_transaction_offsets(KafkaTicks, const kafka_wire::Membership&,

@@ -170,8 +170,14 @@ std::vector<Row> load_rows() {
          0, 2, one_of({1, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {LOAD, "idle_topics", "", "further topics, each with a group and a message", 0, 30000,
          rarely(16, 16, {0})},
+    };
+}
+
+std::vector<Row> kafka_rows() {
+    using enum Part;
+    return {
         {LOAD, "kafka", "", "1 = Kafka clients take part; needs format 3 or 4, which a pin implies",
-         0, 1, one_of({0, 0, 1})},
+         0, 1, one_of({0, 0, 0, 1, 1})},
         {LOAD, "kafka_producers", "", "with kafka, its producers", 1, 16, from_to(1, 3)},
         {LOAD, "kafka_members", "", "with kafka, the members of its consumer group", 1, 16,
          from_to(1, 3)},
@@ -184,6 +190,24 @@ std::vector<Row> load_rows() {
         {LOAD, "kafka_discovery", "",
          "Kafka clients ask for the leader: 0 = any broker, 1 = the one that they are connected to",
          0, 1, always(1)},
+        {LOAD, "kafka_protocol", "",
+         "with kafka and format 4, its members use 0 = the classic group protocol, 1 = the new "
+         "one, 2 = either",
+         0, 2, one_of({0, 0, 1, 1, 2})},
+        {LOAD, "kafka_timeouts", "", "1 = with kafka, each member draws its own timeouts", 0, 1,
+         one_of({0, 1})},
+        {LOAD, "kafka_sessions", "", "1 = with kafka, its members use fetch sessions", 0, 1,
+         one_of({0, 1, 1})},
+        {LOAD, "topic_settings", "",
+         "1 = in format 4, topics of Kafka clients and tables draw all their settings", 0, 1,
+         one_of({0, 1})},
+        {LOAD, "overload", "",
+         "1 = with kafka, unequal producers saturate the slowed links of the cluster for a while",
+         0, 1, one_of({0, 1})},
+        {LOAD, "interruptions", "",
+         "1 = compaction has small chunks, and the leader is killed during passes; 2 = each "
+         "chunk is a step too",
+         0, 2, one_of({0, 1, 2, 2})},
         {LOAD, "transactions", "",
          "with kafka and format 4, which a pin implies: an exactly-once application that fences by "
          "1 transactional ids, 2 groups",
@@ -194,6 +218,12 @@ std::vector<Row> load_rows() {
          32766, one_of({5, 32766, 32766})},
         {LOAD, "kafka_model", "", "a model predicts a new cluster's Kafka responses, mostly about",
          0, KAFKA_MODEL_NAMES.size(), rarely(4, 32, {0, 1, 5, 2, 6, 1, 7, 3, 5, 0})},
+    };
+}
+
+std::vector<Row> abuse_rows() {
+    using enum Part;
+    return {
         {LOAD, "saturation", "", "clients saturate a new cluster", 0, SATURATION_NAMES.size(),
          one_of({1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0,
                  0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
@@ -341,7 +371,8 @@ std::vector<Row> broker_rows() {
 const std::vector<Row>& rows() {
     static const std::vector<Row> ROWS = [] {
         std::vector<Row> all;
-        for (const auto& part : {world_rows(), load_rows(), consumer_rows(), broker_rows()})
+        for (const auto& part : {world_rows(), load_rows(), kafka_rows(), abuse_rows(),
+                                 consumer_rows(), broker_rows()})
             all.insert(all.end(), part.begin(), part.end());
         return all;
     }();
@@ -384,24 +415,36 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     if (version->second <= 7) pins.try_emplace("gathered_writes", 0);
     if (version->second <= 8) pins.try_emplace("kafka_discovery", 0);
     if (version->second <= 8) pins.try_emplace("availability", 0);
+    if (version->second > 9) return;
+    for (const char* name : {"kafka_protocol", "kafka_timeouts", "kafka_sessions", "topic_settings",
+                             "overload", "interruptions"})
+        pins.try_emplace(name, 0);
 }
 
-// Null unless the pins select a version in which the parameter had fewer values.
+// Upgraded clusters serve Kafka's clients in format 3 until their operators raise it.
+bool draws_format_3_for_kafka(std::uint64_t seed,
+                              const std::map<std::string, std::uint64_t>& drawn) {
+    constexpr std::uint64_t PER_MILLE = 450;
+    return drawn.at(SCENARIO_VERSION_PARAMETER) >= 10 && drawn.at("kafka") != 0 &&
+           drawn.at("transactions") == 0 && drawn.at("compaction") == 0 &&
+           Rng(stream_seed(seed, "params", "kafka_format")).chance_per_mille(PER_MILLE);
+}
+
+// Null unless the pins select a version in which the parameter was drawn differently.
 const Draw* earlier_draw(const std::map<std::string, std::uint64_t>& pins, const char* name) {
-    static const std::map<std::string, Draw> OF_VERSION_7 = {
-        {"format", one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})},
-        {"drill", one_of({1, 2, 2, 2, 3, 4, 5, 5, 6, 7, 7, 7, 8, 9, 10, 11, 12, 13, 14})},
-        {"acceptance", one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
-                               1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}};
-    static const std::map<std::string, Draw> OF_VERSION_8 = {
-        {"drill", OF_VERSION_7.at("drill")},
-        {"acceptance", one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
-                               6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})}};
+    struct Earlier {
+        std::uint64_t last_version;
+        Draw draw;
+    };
+    static const std::map<std::string, Earlier> DRAWS = {
+        {"format", {7, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})}},
+        {"acceptance", {7, one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
+                                   1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}},
+        {"kafka", {9, one_of({0, 0, 1})}}};
     const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
-    if (version == pins.end() || version->second > 8) return nullptr;
-    const auto& draws = version->second == 8 ? OF_VERSION_8 : OF_VERSION_7;
-    const auto found = draws.find(name);
-    return found == draws.end() ? nullptr : &found->second;
+    const auto found = DRAWS.find(name);
+    if (version == pins.end() || found == DRAWS.end()) return nullptr;
+    return version->second <= found->second.last_version ? &found->second.draw : nullptr;
 }
 
 }  // namespace
@@ -427,6 +470,8 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
         Rng rng(stream_seed(seed, "params", row.name));
         values_[row.name] = pin == fixed.end() ? draw(rng) : pin->second;
     }
+    if (!fixed.contains("format") && draws_format_3_for_kafka(seed, values_))
+        values_["format"] = FORMAT_STARTS_AT_3;
 }
 
 std::uint64_t Params::operator[](const std::string& name) const {

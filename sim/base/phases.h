@@ -21,6 +21,9 @@ inline constexpr Duration CATCH_UP_WITHIN = seconds(60);
 inline constexpr Duration REMOVED_WITHIN = seconds(90);
 inline constexpr Duration STOP_WITHIN = seconds(30);
 // How often a simulated leader applies retention.
+// Of the members of Kafka groups in the built-in workload.
+inline constexpr Duration KAFKA_SESSION_TIMEOUT = seconds(6);
+inline constexpr Duration KAFKA_HEARTBEAT_INTERVAL = milliseconds(500);
 inline constexpr Duration RETENTION_EVERY = milliseconds(400);
 
 }  // namespace mortar::sim

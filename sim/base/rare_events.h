@@ -2,7 +2,9 @@
 // Source:   design 6 (rare events).
 #pragma once
 
+#include <array>
 #include <cstdint>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -10,6 +12,8 @@ namespace mortar::sim {
 
 // As many seeds of a swarm must show all that is expected.
 inline constexpr std::uint64_t RARE_EVENT_SEEDS = 5'000;
+// So many default seeds must show the frequent ones, and make every checker judge.
+inline constexpr std::uint64_t FREQUENT_EVENT_SEEDS = 200;
 
 struct RareEvent {
     // Of which swarms a sweep expects it: with one broker, with three, or only with the longer runs of wide=1.
@@ -17,10 +21,30 @@ struct RareEvent {
     Of of;
     const char* name;
     const char* meaning;
+    bool is_frequent = false;  // more than one default seed in 15 shows it
 
     bool is_of_one() const { return of == Of::ONE || of == Of::BOTH; }
     bool is_of_three() const { return of == Of::THREE || of == Of::BOTH; }
 };
+
+// Scripted tests reach these too, but a default sweep must also reach each while the random faults last, in the main cluster.
+// A report counts that under a second name.
+inline constexpr std::array<std::string_view, 12> EVENTS_UNDER_FAULTS = {
+    "kafka: a fetch returns records",
+    "compaction: readers are switched",
+    "compaction: an interrupted pass is continued",
+    "transaction: it commits",
+    "transaction: it commits under a later leader",
+    "import: a promotion is proposed",
+    "publish: a request waits for its turn",
+    "publish: the wait for a turn times out",
+    "overload: a batch is stored after a long wait",
+    "kafka: a member uses the new group protocol",
+    "kafka: an incremental fetch is answered",
+    "kafka: a batch is stored in format 3"};
+inline std::string name_under_faults(std::string_view event) {
+    return std::string(event) + " (under random faults)";
+}
 
 const std::vector<RareEvent>& rare_events();
 // nullptr if no event has that name.

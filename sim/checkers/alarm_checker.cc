@@ -50,7 +50,9 @@ class NoFalseAlarm : public Checker {
         };
         if (is_torn_tail(alarm)) {
             judge(may_be_torn(broker, alarm, detail),
-                  "a log has a torn tail only after a crash or a disk fault", seen);
+                  "a log has a torn tail only if a crash or a disk fault has interrupted a write "
+                  "to it",
+                  seen);
         } else if (is_divergence(alarm)) {
             judge(false, "no broker finds that the copies of a log have diverged", seen);
         } else if (alarm == Alarm::LEDGER_NOT_MOVED) {
@@ -64,9 +66,14 @@ class NoFalseAlarm : public Checker {
   private:
     // Recovery may leave a torn tail in place, and report it at each start.
     bool may_be_torn(std::size_t broker, Alarm alarm, std::string_view detail) {
-        const auto tail = std::tuple(broker, alarm, log_named_in(detail));
-        if (world_.crashed.contains(broker) || world_.has_disk_error(broker) ||
-            has_cause(broker, alarm, detail))
+        const std::optional<PartitionKey> log = log_named_in(detail);
+        const std::string directory =
+            alarm == Alarm::JOURNAL_TAIL_TORN ? "journal"
+            : alarm == Alarm::METADATA_TAIL_TORN || !log
+                ? "metadata"
+                : partition_folder(log->topic_id.value, log->partition.value);
+        const auto tail = std::pair(broker, directory);
+        if (world_.has_unfinished_write(broker, directory) || has_cause(broker, alarm, detail))
             torn_.insert(tail);
         return torn_.contains(tail);
     }
@@ -88,7 +95,7 @@ class NoFalseAlarm : public Checker {
     std::set<PartitionKey> written_;
     std::map<std::size_t, MutationId> applied_;  // by broker
     std::set<std::pair<std::size_t, PartitionKey>> removed_;
-    std::set<std::tuple<std::size_t, Alarm, std::optional<PartitionKey>>> torn_;
+    std::set<std::pair<std::size_t, std::string>> torn_;  // by broker and directory
 };
 
 }  // namespace

@@ -1,5 +1,8 @@
 // 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these until compaction.
-// The batch's checksum stands for the bytes. The built-in producers give a broker no reason to change a batch; checker 85 does.
+// The batch's checksum stands for the bytes. A topic's codec or timestamp type can change them, and then a fetched
+// batch must have that codec.
+#include <algorithm>
+#include <array>
 #include <unordered_set>
 
 #include "core/base/assert.h"
@@ -14,9 +17,24 @@ class KafkaBytesKept final : public KafkaChecker {
         : KafkaChecker(KAFKA_BYTES_CHECKER, violations), world_(world) {}
 
     void on_batch_sent(const kafka_wire::Batch& batch) override { sent_.insert(batch.checksum); }
-    void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch&,
+    void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset) override {
-        acknowledged_[log].push_back(static_cast<std::uint64_t>(base_offset) + 1);
+        (void)world_.trimmed_through(log);  // reports the settings
+        const Encoding& encoding = encodings_[log.topic_id];
+        if (!encoding.has_append_time && encoding.codec.value_or(batch.codec) == batch.codec)
+            acknowledged_[log].push_back(static_cast<std::uint64_t>(base_offset) + 1);
+    }
+
+    // The workload sets these before its first Kafka batch, and does not change them.
+    void on_topic_settings(TopicId topic_id, const TopicSettings& settings, TopicId) override {
+        constexpr std::array CODECS = {"uncompressed", "gzip", "snappy", "lz4", "zstd"};
+        Encoding& encoding = encodings_[topic_id];
+        for (const auto& [name, value] : settings) {
+            if (name == "message.timestamp.type") encoding.has_append_time = value != "CreateTime";
+            const auto* codec = std::ranges::find(CODECS, value);
+            if (name == "compression.type" && codec != CODECS.end())
+                encoding.codec = static_cast<kafka_wire::Codec>(codec - CODECS.begin());
+        }
     }
 
     void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
@@ -29,7 +47,8 @@ class KafkaBytesKept final : public KafkaChecker {
                 continue;
             fetched_[fetched.log].push_back({static_cast<std::uint64_t>(batch.base_offset) + 1,
                                              world_.trimmed_through(fetched.log).value,
-                                             batch.checksum, fetched.bytes_max, reads_zstd});
+                                             batch.checksum, fetched.bytes_max, reads_zstd,
+                                             batch.codec});
         }
     }
 
@@ -60,6 +79,11 @@ class KafkaBytesKept final : public KafkaChecker {
         std::uint32_t checksum = 0;
         std::int32_t bytes_max = 0;
         bool reads_zstd = false;
+        kafka_wire::Codec codec = kafka_wire::Codec::NONE;
+    };
+    struct Encoding {
+        std::optional<kafka_wire::Codec> codec;
+        bool has_append_time = false;
     };
 
     void judge_fetched(PartitionKey log, const FetchedBatch& batch, const SeenRecord& stored) {
@@ -72,6 +96,8 @@ class KafkaBytesKept final : public KafkaChecker {
         if (is_partly_removed || is_unreadable || is_too_large) return;
         expect(batch.sequence == stored.span.first && batch.checksum == stored.span.kafka_checksum,
                "a batch is fetched as it is stored", log, stored);
+        expect(encodings_[log.topic_id].codec.value_or(batch.codec) == batch.codec,
+               "a batch is stored in its topic's codec", log, stored);
     }
 
     void expect(bool holds, const char* promise, PartitionKey log, const SeenRecord& stored) {
@@ -82,6 +108,7 @@ class KafkaBytesKept final : public KafkaChecker {
 
     const WorldView& world_;
     std::unordered_set<std::uint32_t> sent_;
+    std::map<TopicId, Encoding> encodings_;
     // Since the last view of each log.
     std::map<PartitionKey, std::vector<std::uint64_t>> acknowledged_;
     std::map<PartitionKey, std::vector<FetchedBatch>> fetched_;

@@ -11,6 +11,8 @@ inline constexpr int KAFKA_FETCHES_CHECKER = 72;
 inline constexpr int KAFKA_OFFSETS_CHECKER = 73;
 inline constexpr int KAFKA_GENERATIONS_CHECKER = 74;
 inline constexpr int KAFKA_BYTES_CHECKER = 75;
+inline constexpr int KAFKA_MEMBERS_CHECKER = 78;
+inline constexpr int KAFKA_TURNS_CHECKER = 79;
 inline constexpr int KAFKA_HOLDS_CHECKER = 81;
 
 // Nobody deletes it.
@@ -27,7 +29,14 @@ std::unique_ptr<KafkaChecker> make_kafka_offset_checker(const WorldView& world,
 std::unique_ptr<KafkaChecker> make_kafka_generation_checker(Violations& violations);
 std::unique_ptr<KafkaChecker> make_kafka_bytes_checker(const WorldView& world,
                                                        Violations& violations);
-std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world,
+// Whether a limit or a purge may remove that message although a group still needs it.
+using MayDrop = std::function<bool(const std::string& topic, PartitionKey, Sequence)>;
+std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world, MayDrop may_drop,
+                                                      Violations& violations);
+// Only for the built-in workload, because it knows of no administrator and no cooperative member.
+std::unique_ptr<KafkaChecker> make_kafka_member_checker(const WorldView& world,
+                                                        Violations& violations);
+std::unique_ptr<KafkaChecker> make_kafka_turn_checker(KafkaPartition partition,
                                                       Violations& violations);
 
 // "partition 3/0 offset 17 <what>"

@@ -1,4 +1,5 @@
 // 74: a generation of a Kafka group has one assignment, and once a member has received it, older generations cannot commit.
+// The new group protocol has no such generations, so checker 78 takes over once a member has used it.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -13,6 +14,12 @@ class KafkaGenerationsFence final : public KafkaChecker {
   public:
     explicit KafkaGenerationsFence(Violations& violations)
         : KafkaChecker(KAFKA_GENERATIONS_CHECKER, violations) {}
+
+    void on_call_arrived(const AnyKafkaCall& any) override {
+        const auto* call = std::get_if<MemberCall>(&any);
+        if (call != nullptr && call->kind == MemberCall::Kind::MODERN_HEARTBEAT)
+            modern_groups_.insert(call->member.group);
+    }
 
     // A group without members and offsets may be forgotten, and then counts from the start.
     void on_joined(const std::string& group, std::int32_t generation) override {
@@ -37,7 +44,7 @@ class KafkaGenerationsFence final : public KafkaChecker {
     void on_synced(KafkaTicks ticks, const kafka_wire::Membership& member,
                    const ByteVector& assignment) override {
         const auto found = groups_[member.group].find(member.generation);
-        if (found == groups_[member.group].end()) return;
+        if (found == groups_[member.group].end() || modern_groups_.contains(member.group)) return;
         Generation& generation = found->second;
         generation.synced_at = std::min(generation.synced_at, ticks.answered);
         if (assignment.empty()) return;
@@ -94,6 +101,7 @@ class KafkaGenerationsFence final : public KafkaChecker {
 
     void judge_commit(KafkaTicks ticks, const std::string& group, std::int32_t generation,
                       bool is_accepted) {
+        if (modern_groups_.contains(group)) return;
         const std::map<std::int32_t, Generation>& generations = groups_[group];
         const auto newer =
             std::find_if(generations.upper_bound(generation), generations.end(),
@@ -108,6 +116,7 @@ class KafkaGenerationsFence final : public KafkaChecker {
 
     std::map<std::string, std::map<std::int32_t, Generation>> groups_;
     std::set<std::string> with_offsets_;
+    std::set<std::string> modern_groups_;
     std::map<std::string, Deletions> deletions_;
 };
 

@@ -1,5 +1,5 @@
 // 81: neither removal when settled nor a plain purge passes the highest offset that the workload's Kafka group has tried to commit.
-// Limits and purges that drop unsettled messages may, so a topic is checked until one of those is requested for it.
+// Limits and purges that drop unsettled messages may, but only for the messages that they name, and while they are in force.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -11,17 +11,10 @@ namespace {
 
 class KafkaGroupHolds final : public KafkaChecker {
   public:
-    KafkaGroupHolds(const WorldView& world, Violations& violations)
-        : KafkaChecker(KAFKA_HOLDS_CHECKER, violations), world_(world) {}
-
-    void on_admin(const AdminRequest& admin) override {
-        const DeclareRequest* request = admin.managing();
-        if (request == nullptr) return;
-        const RetentionPolicy& policy = request->manage->policy;
-        const bool is_purge = request->manage->action == wire::ManageAction::PURGE;
-        if (is_purge ? policy.drops_unsettled : policy.max_age_ms > 0 || policy.max_bytes > 0)
-            limited_.insert(request->name);
-    }
+    KafkaGroupHolds(const WorldView& world, MayDrop may_drop, Violations& violations)
+        : KafkaChecker(KAFKA_HOLDS_CHECKER, violations),
+          world_(world),
+          may_drop_(std::move(may_drop)) {}
 
     void on_commit_sent(std::uint64_t, const KafkaOffset& offset) override {
         if (offset.group != KAFKA_WORKLOAD_GROUP) return;
@@ -39,12 +32,11 @@ class KafkaGroupHolds final : public KafkaChecker {
 
     void on_trim_committed(const std::string& topic, PartitionKey log, Sequence through) override {
         const auto found = holds_.find({topic, log.partition.value});
-        if (found == holds_.end() || !found->second.is_acknowledged || limited_.contains(topic))
-            return;
+        if (found == holds_.end() || !found->second.is_acknowledged) return;
         Hold& hold = found->second;
         // One trim may have been proposed before the group existed.
         if (!std::exchange(hold.is_in_force, true)) return;
-        judge(std::cmp_less_equal(through.value, hold.highest),
+        judge(std::cmp_less_equal(through.value, hold.highest) || may_drop_(topic, log, through),
               "a message stays until every Kafka group has committed it", [&] {
                   return seen_at_offset(
                       log, hold.highest,
@@ -60,15 +52,15 @@ class KafkaGroupHolds final : public KafkaChecker {
     };
 
     const WorldView& world_;
+    MayDrop may_drop_;
     std::map<std::pair<std::string, std::int32_t>, Hold> holds_;  // by topic and partition
-    std::set<std::string> limited_;
 };
 
 }  // namespace
 
-std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world,
+std::unique_ptr<KafkaChecker> make_kafka_hold_checker(const WorldView& world, MayDrop may_drop,
                                                       Violations& violations) {
-    return std::make_unique<KafkaGroupHolds>(world, violations);
+    return std::make_unique<KafkaGroupHolds>(world, std::move(may_drop), violations);
 }
 
 }  // namespace mortar::sim

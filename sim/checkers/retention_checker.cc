@@ -8,6 +8,26 @@
 #include "sim/checkers/subjects.h"
 
 namespace mortar::sim {
+namespace {
+
+// 0 is no limit.
+std::uint64_t lower_limit(std::uint64_t one, std::uint64_t other) {
+    return one == 0 || other == 0 ? one + other : std::min(one, other);
+}
+
+}  // namespace
+
+void RetentionChecker::Purges::end(MonoTime now) {
+    --open_count;
+    ended_at = now;
+    for (auto& [log, count] : used) {
+        if (count > 0) --count;
+    }
+}
+
+bool RetentionChecker::Purges::use(PartitionKey log, MonoTime published_at) {
+    return (ended_at && published_at <= *ended_at) || ++used[log] <= open_count;
+}
 
 void RetentionChecker::on_admin(const AdminRequest& admin) {
     const DeclareRequest* request = admin.managing();
@@ -19,16 +39,15 @@ void RetentionChecker::on_admin(const AdminRequest& admin) {
     const RetentionPolicy& policy = request->manage->policy;
     asked.ever_drops = asked.ever_drops || policy.drops_unsettled;
     if (request->manage->action == wire::ManageAction::PURGE) {
-        ++asked.open_purges;
+        ++asked.purges.open_count;
+        if (policy.drops_unsettled) ++asked.dropping_purges.open_count;
         asked.ever_limits = true;
     } else if (request->manage->action == wire::ManageAction::ALTER) {
         ++asked.open_alters;
         asked.last_alter = admin.id;
         RetentionPolicy& widest = asked.widest;
-        if (policy.max_age_ms > 0 &&
-            (widest.max_age_ms == 0 || policy.max_age_ms < widest.max_age_ms))
-            widest.max_age_ms = policy.max_age_ms;
-        widest.max_bytes = std::max(widest.max_bytes, policy.max_bytes);
+        widest.max_age_ms = lower_limit(widest.max_age_ms, policy.max_age_ms);
+        widest.max_bytes = lower_limit(widest.max_bytes, policy.max_bytes);
         widest.when_settled = widest.when_settled || policy.when_settled;
         asked.ever_limits = asked.ever_limits || policy.max_age_ms > 0 || policy.max_bytes > 0;
     }
@@ -53,7 +72,10 @@ void RetentionChecker::on_admin_error(const AdminRequest& admin, ErrorCode code)
     catch_up();
     open_.erase(admin.id);
     Asked& asked = asked_[request->name];
-    if (request->manage->action == wire::ManageAction::PURGE) --asked.open_purges;
+    if (request->manage->action == wire::ManageAction::PURGE) {
+        --asked.purges.open_count;
+        if (request->manage->policy.drops_unsettled) --asked.dropping_purges.open_count;
+    }
     if (request->manage->action == wire::ManageAction::ALTER) --asked.open_alters;
 }
 
@@ -76,19 +98,12 @@ void RetentionChecker::end_request(const AdminRequest& admin, bool is_acknowledg
     const DeclareRequest& request = *admin.managing();
     Asked& asked = asked_[request.name];
     if (request.manage->action == wire::ManageAction::PURGE) {
-        --asked.open_purges;
-        asked.purged_at = clock_.now();
-        for (auto& [log, count] : asked.used_purges) {
-            if (count > 0) --count;
-        }
+        asked.purges.end(clock_.now());
+        if (request.manage->policy.drops_unsettled) asked.dropping_purges.end(clock_.now());
     } else if (request.manage->action == wire::ManageAction::ALTER) {
         --asked.open_alters;
         if (!is_acknowledged) asked.last_alter = 0;  // it may have overtaken any other that is open
     }
-}
-
-bool RetentionChecker::use_open_purge(Asked& asked, PartitionKey log) {
-    return ++asked.used_purges[log] <= asked.open_purges;
 }
 
 void RetentionChecker::on_pub(const PubRequest& request) {
@@ -121,19 +136,27 @@ void RetentionChecker::note_sent(PartitionKey log, Sequence sequence) {
     was_sent[sequence.value] = true;
 }
 
-// Or by a purge that has ended. Checker 50 judges how much a size limit removes.
-bool RetentionChecker::is_named_by_limit(const Asked& asked, const Log& log,
-                                         Sequence sequence) const {
-    if (asked.widest.max_bytes > 0) return true;
-    // An earlier message that a client has published is at least as old.
-    const auto next = log.published_at.upper_bound(sequence);
-    const MonoTime published_at =
-        next == log.published_at.begin() ? MonoTime{} : std::prev(next)->second;
-    if (asked.purged_at && published_at <= *asked.purged_at) return true;
+// An earlier message that a client has published is at least as old.
+MonoTime RetentionChecker::published_after(PartitionKey key, Sequence sequence) {
+    const std::map<Sequence, MonoTime>& times = logs_[key].published_at;
+    const auto next = times.upper_bound(sequence);
+    return next == times.begin() ? MonoTime{} : std::prev(next)->second;
+}
+
+// A size limit leaves three quarters of itself.
+bool RetentionChecker::is_named_by_limit(const Asked& asked, PartitionKey key, Sequence sequence) {
+    const std::uint64_t max_bytes = asked.widest.max_bytes;
+    if (max_bytes > 0 && world_.kept_bytes(key, sequence) >= max_bytes - max_bytes / 4) return true;
     if (asked.widest.max_age_ms == 0) return false;
-    const std::int64_t age_ms = on_fastest_clock(clock_.now() - published_at).to_ms();
+    const Duration age = on_fastest_clock(clock_.now() - published_after(key, sequence));
     return !world_.clocks_keep_margin ||
-           age_ms >= static_cast<std::int64_t>(asked.widest.max_age_ms);
+           std::cmp_greater_equal(age.to_ms(), asked.widest.max_age_ms);
+}
+
+bool RetentionChecker::may_drop(const std::string& topic, PartitionKey key, Sequence sequence) {
+    Asked& asked = asked_[topic];
+    return is_named_by_limit(asked, key, sequence) ||
+           asked.dropping_purges.use(key, published_after(key, sequence));
 }
 
 void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey key,
@@ -157,9 +180,13 @@ void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey 
         return add_checks(1);
     const char* promise = asked.widest.max_age_ms > 0 ? "no message is removed before its age limit"
                           : asked.widest.when_settled ? "a message that no group has settled stays"
-                          : asked.purged_at ? "a purge removes nothing that is published after it"
-                                            : "a topic without a policy keeps everything";
-    judge(is_named_by_limit(asked, log, unsettled) || use_open_purge(asked, key), promise, [&] {
+                          : asked.widest.max_bytes > 0 ? "a size limit removes no more than it must"
+                          : asked.purges.ended_at
+                              ? "a purge removes nothing that is published after it"
+                              : "a topic without a policy keeps everything";
+    const bool is_named = is_named_by_limit(asked, key, unsettled) ||
+                          asked.purges.use(key, published_after(key, unsettled));
+    judge(is_named, promise, [&] {
         return Seen{fmt::format("{} is trimmed through {}, including {}", name_of(key),
                                 through.value, unsettled.value),
                     about(key, unsettled.value)};

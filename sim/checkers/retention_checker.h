@@ -31,19 +31,28 @@ class RetentionChecker final : public KafkaChecker {
     void on_log_trimmed(std::size_t broker, PartitionKey log, Sequence through) override;
     void on_group_view(const GroupView& view) override;
 
+    // Whether a limit or a purge may remove this message even if a Kafka group still needs it. Ask once for each trim.
+    bool may_drop(const std::string& topic, PartitionKey key, Sequence sequence);
+
   private:
+    struct Purges {
+        std::size_t open_count = 0;  // that may yet take effect
+        // A purge trims each log once at most: by log, how many of the open ones have.
+        std::map<PartitionKey, std::size_t> used;
+        std::optional<MonoTime> ended_at;  // of the last
+
+        void end(MonoTime now);
+        bool use(PartitionKey log, MonoTime published_at);
+    };
     // Whatever may be in force for a topic.
     struct Asked {
-        RetentionPolicy widest;
+        RetentionPolicy widest;  // with the lowest of the limits
         bool ever_drops = false;
-        bool ever_limits = false;  // or purges
-        // Requests that may yet take effect.
-        std::size_t open_alters = 0;
-        std::size_t open_purges = 0;
-        // A purge trims each log once at most: by log, how many of the open ones have.
-        std::map<PartitionKey, std::size_t> used_purges;
-        std::uint64_t last_alter = 0;       // its id
-        std::optional<MonoTime> purged_at;  // when the last purge ended
+        bool ever_limits = false;      // or purges
+        std::size_t open_alters = 0;   // that may yet take effect
+        std::uint64_t last_alter = 0;  // its id
+        Purges purges;
+        Purges dropping_purges;  // those of them that remove unsettled messages
     };
     struct OpenRequest {
         AdminRequest admin;
@@ -60,9 +69,9 @@ class RetentionChecker final : public KafkaChecker {
     void catch_up() const { (void)world_.trimmed_through({}); }
     // No broker works on the request any more, but what it has proposed may still be committed.
     void end_request(const AdminRequest& admin, bool is_acknowledged = false);
-    static bool use_open_purge(Asked& asked, PartitionKey log);
     void note_sent(PartitionKey log, Sequence sequence);
-    bool is_named_by_limit(const Asked& asked, const Log& log, Sequence sequence) const;
+    MonoTime published_after(PartitionKey key, Sequence sequence);
+    bool is_named_by_limit(const Asked& asked, PartitionKey key, Sequence sequence);
 
     const WorldView& world_;
     const SimWorld& clock_;

@@ -8,6 +8,12 @@ bool SyncedCopies::is_on_disk(std::size_t broker, PartitionKey log, Sequence seq
                               const Accept& accept) {
     const SeenRecord* record = logs_.find(broker, log, sequence, read);
     if (record != nullptr && accept(*record)) return true;
+    // Where nobody has kept the trimmed records, the start file stands for them.
+    if (const Image& image = world_.durable[broker];
+        image.trimmed == nullptr && record == nullptr) {
+        const std::string folder = partition_folder(log.topic_id.value, log.partition.value);
+        if (sequence.value <= read_start_file(image, folder + "/start.mqs").sequence) return true;
+    }
     if (!world_.corruptions.affects(broker, log)) return false;
     SalvagedRecords& salvaged = *world_.corruptions.salvaged(broker);
     if (salvaged.contains(log, sequence, accept)) return true;

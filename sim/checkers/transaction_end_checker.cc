@@ -1,8 +1,7 @@
-// 94: every transaction ends. Once the faults are over, none holds back a partition for much longer than the longest timeout
-// that any producer has asked for, whether or not its records were acknowledged.
+// 94: every transaction ends. Once the faults are over, none holds back a partition for much longer than its timeout. Only the
+// time of one healthy leader counts, because a failover can lose the time that had passed.
 #include <algorithm>
 
-#include "sim/base/phases.h"
 #include "sim/checkers/transaction_checkers.h"
 
 namespace mortar::sim {
@@ -10,34 +9,63 @@ namespace {
 
 class TransactionsEnd final : public KafkaChecker {
   public:
-    TransactionsEnd(std::function<Duration()> calm_for, Violations& violations)
-        : KafkaChecker(TRANSACTIONS_END_CHECKER, violations), calm_for_(std::move(calm_for)) {}
+    TransactionsEnd(CalmTerm calm_term, std::function<MonoTime()> now, Violations& violations)
+        : KafkaChecker(TRANSACTIONS_END_CHECKER, violations),
+          calm_term_(std::move(calm_term)),
+          now_(std::move(now)) {}
 
-    void on_transaction_timeout(Duration timeout) override {
-        timeout_max_ = std::max(timeout_max_, timeout);
+    void on_call_answered(const AnyKafkaCall& any) override {
+        const auto* call = std::get_if<TransactionCall>(&any);
+        if (call == nullptr || !call->has_succeeded() || call->given.id < 0) return;
+        timeouts_[call->given] =
+            call->kind == TransactionCall::Kind::INIT ? call->timeout : timeouts_[call->producer];
+        timeout_max_ = std::max(timeout_max_, call->timeout);
+    }
+
+    void on_transaction_write(KafkaTicks, const KafkaTransaction& transaction,
+                              const KafkaTransaction::Write& write) override {
+        if (const auto known = timeouts_.find(transaction.producer); known != timeouts_.end())
+            timeouts_at_[{write.log, write.first}] = known->second;
+    }
+
+    void on_idle() override {
+        const std::optional<BrokerTerm> term = calm_term_();
+        if (std::exchange(term_, term) != term) held_since_.clear();
     }
 
     void on_fetched(KafkaTicks, const KafkaFetched& fetched) override {
-        const std::int64_t stable = fetched.last_stable_offset;
-        if (stable == fetched.high_watermark) return;
-        const Duration now = calm_for_();
-        const Duration since = held_since_.try_emplace({fetched.log, stable}, now).first->second;
-        judge(now - since <= timeout_max_ + HEALED_SERVICE_WITHIN, "every transaction ends", [&] {
-            return seen_at_offset(fetched.log, stable, "is in one that has outlasted its timeout");
+        on_idle();
+        const Place place{fetched.log, fetched.last_stable_offset};
+        if (place.second == fetched.high_watermark || !term_) return;
+        // The producer of a batch that was not acknowledged is unknown.
+        const auto known = timeouts_at_.find(place);
+        const Duration timeout = known == timeouts_at_.end() ? timeout_max_ : known->second;
+        const MonoTime since = held_since_.try_emplace(place, now_()).first->second;
+        judge(now_() - since <= timeout + ABORTED_WITHIN, "every transaction ends", [&] {
+            return seen_at_offset(place.first, place.second,
+                                  "is in one that has outlasted its timeout");
         });
     }
 
   private:
-    std::function<Duration()> calm_for_;
+    using Place = std::pair<PartitionKey, std::int64_t>;  // a log and an offset
+    static constexpr Duration ABORTED_WITHIN = seconds(2);
+
+    CalmTerm calm_term_;
+    std::function<MonoTime()> now_;
+    std::optional<BrokerTerm> term_;
+    std::map<kafka_wire::ProducerEpoch, Duration> timeouts_;
+    std::map<Place, Duration> timeouts_at_;
     Duration timeout_max_;
-    std::map<std::pair<PartitionKey, std::int64_t>, Duration> held_since_;  // by stable offset
+    std::map<Place, MonoTime> held_since_;
 };
 
 }  // namespace
 
-std::unique_ptr<KafkaChecker> make_transaction_end_checker(std::function<Duration()> calm_for,
+std::unique_ptr<KafkaChecker> make_transaction_end_checker(CalmTerm calm_term,
+                                                           std::function<MonoTime()> now,
                                                            Violations& violations) {
-    return std::make_unique<TransactionsEnd>(std::move(calm_for), violations);
+    return std::make_unique<TransactionsEnd>(std::move(calm_term), std::move(now), violations);
 }
 
 }  // namespace mortar::sim

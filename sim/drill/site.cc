@@ -6,6 +6,7 @@
 #include "sim/base/archive_source.h"
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
+#include "sim/drill/site_watch.h"
 
 namespace mortar::sim {
 namespace {
@@ -44,6 +45,7 @@ Site::Site(const DrillScene& scene)
         power_off(*broker);
         broker->on_wiped();
     }
+    watch_ = std::make_unique<SiteWatch>(world_, brokers_);
     DrillCluster::Control control;
     control.run_while = [this](const std::function<bool()>& goes_on, MonoTime limit) {
         while (goes_on() && world_.step(limit)) {
@@ -85,6 +87,7 @@ Result<void> Site::stop(BrokerNode& broker) {
 
 Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
     cluster_->tell(path + " is removed on " + broker.name());
+    watch_->on_disk_edited();
     power_off(broker);
     broker.node().restart();
     Disk& disk = broker.node().disk();
@@ -111,6 +114,7 @@ Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
 
 Result<void> Site::restore(BrokerNode& broker, ByteSpan archive,
                            std::optional<std::uint32_t> skipped_topic_count) {
+    watch_->on_disk_edited();
     broker.node().restart();
     Result<void> restored = cluster_->call(
         broker.node(), "the archive is restored",
@@ -155,6 +159,7 @@ Result<void> Site::expect_acknowledged() {
 }
 
 Result<void> Site::finish(const Result<void>& done) {
+    MORTAR_TRY(watch_->verdict());
     if (exits_.empty()) return done;
     return cluster_->expect(false, "no broker exits, but " + exits_.begin()->second);
 }

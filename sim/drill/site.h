@@ -1,4 +1,4 @@
-// Site: three more brokers in a world of their own, for procedures that the run's checkers would take for faults.
+// Site: three more brokers in a world of their own, for procedures that some of the run's checkers would take for faults.
 #pragma once
 
 #include <map>
@@ -8,6 +8,8 @@
 #include "sim/drill/drills.h"
 
 namespace mortar::sim {
+
+class SiteWatch;
 
 class Site {
   public:
@@ -40,13 +42,14 @@ class Site {
 
     // Whether the broker has exited by itself since this was last asked.
     bool take_exit(const BrokerNode& broker) { return exits_.erase(broker.index()) > 0; }
-    // Fails if there was an exit that nobody asked about.
+    // Fails if a checker has found a violation, or there was an exit that nobody asked about.
     Result<void> finish(const Result<void>& done);
 
   private:
     SimWorld& outer_world_;  // whose trace hash covers this one's
     SimWorld world_;
     DrillCluster::Brokers brokers_;
+    std::unique_ptr<SiteWatch> watch_;
     std::optional<DrillCluster> cluster_;
     std::vector<DrillCluster::Stored> acknowledged_;
     std::map<std::size_t, std::string> exits_;  // by broker

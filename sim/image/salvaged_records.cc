@@ -59,6 +59,19 @@ bool SalvagedRecords::contains(PartitionKey log, Sequence sequence, const Accept
     return std::any_of(first, end, [&](const auto& entry) { return accept(entry.second); });
 }
 
+void SalvagedRecords::fill_holes(PartitionKey key, Sequence last,
+                                 std::map<std::uint64_t, SeenRecord>& log) const {
+    const auto found = records_.find(key);
+    if (found == records_.end()) return;
+    std::map<std::uint64_t, SeenRecord> fillers;
+    for (const auto& [sequence, record] : found->second) {
+        if (sequence > last.value || find_covering(log, sequence) != nullptr) continue;
+        SeenRecord& filler = fillers.try_emplace(sequence, record).first->second;
+        if (record.leader_epoch > filler.leader_epoch) filler = record;
+    }
+    log.merge(fillers);
+}
+
 void SalvagedRecords::add_record(PartitionKey log, const ParsedRecord& parsed) {
     for (const SeenRecord& record : parsed.messages()) {
         if (contains(log, Sequence(record.sequence),

@@ -92,10 +92,8 @@ void send_beat(Trial& trial, Route route, Beat request) {
     const bool must_sync =
         predicted.error == NO_ERROR && stored_state_of(trial, claim.group) != before;
     // A repeated request changes nothing, but must wait like the first.
-    // It is refused if the first took away the group's last topic, and with it the token's right to that name.
-    ModernGroup::Interest interest;
     if (must_sync && claim.generation == Beat::JOINS && !claim.member_id.empty() &&
-        trial.rng.one_in(3) && subscription_error(trial, route, request, interest) == NO_ERROR)
+        trial.rng.one_in(3))
         copies.push_back(talk.send(route, request));
     for (const ExchangePtr& copy : copies) {
         talk.compare(predicted, talk.receive<Beat>(*copy));

@@ -109,13 +109,15 @@ void KafkaTap::on_client_bytes(ConnId conn, ByteSpan bytes) {
                      [&](ByteSpan frame) { on_request(conn, connection, frame); });
 }
 
-void KafkaTap::on_broker_bytes(ConnId conn, ByteSpan bytes) {
+void KafkaTap::on_broker_bytes(ConnId conn, ByteSpan bytes, BrokerTerm term) {
+    responder_ = term;
     Connection& connection = connections_[conn];
     cut_kafka_frames(connection.from_broker, bytes,
                      [&](ByteSpan frame) { on_response(conn, connection, frame); });
 }
 
 void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
+    connection.request_bytes += sizeof(std::uint32_t) + frame.size();
     if (std::exchange(connection.awaits_bare_token, false)) return;
     ByteReader reader(frame);
     const auto api_key = static_cast<std::int16_t>(reader.u16());
@@ -133,6 +135,9 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     watch<kafka_wire::ListOffsets>(pending, version, body);
     watch<kafka_wire::JoinGroup>(pending, version, body);
     watch<kafka_wire::SyncGroup>(pending, version, body);
+    watch<kafka_wire::Heartbeat>(pending, version, body);
+    watch<kafka_wire::LeaveGroup>(pending, version, body);
+    watch<kafka_wire::ConsumerGroupHeartbeat>(pending, version, body);
     watch<kafka_wire::OffsetCommit>(pending, version, body);
     watch<kafka_wire::OffsetFetch>(pending, version, body);
     watch<kafka_wire::OffsetDelete>(pending, version, body);
@@ -144,6 +149,8 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     watch<kafka_wire::DeleteRecords>(pending, version, body);
     watch<kafka_wire::DeleteTopics>(pending, version, body);
     watch<kafka_wire::InitProducerId>(pending, version, body);
+    watch<kafka_wire::AddPartitionsToTxn>(pending, version, body);
+    watch<kafka_wire::AddOffsetsToTxn>(pending, version, body);
     watch<kafka_wire::TxnOffsetCommit>(pending, version, body);
     watch<kafka_wire::EndTxn>(pending, version, body);
     look_at_deleted_topics();
@@ -178,9 +185,12 @@ void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
     const kafka_wire::Encoding encoding = API.encoding(version, topic_ids_);
     const std::optional<Request> request = kafka_wire::decode<Request>(body, encoding);
     if (!request) return;
-    pending.on_response = [this, encoding, sent = on_sent(pending, *request)](KafkaTicks ticks,
-                                                                              ByteSpan bytes) {
+    AnyKafkaCall* const call = calls_.on_sent(
+        pending.conn, connections_[pending.conn].request_bytes, summarize(*request, version));
+    pending.on_response = [this, encoding, call, sent = on_sent(pending, *request)](
+                              KafkaTicks ticks, ByteSpan bytes) {
         const auto response = kafka_wire::decode<typename Request::Response>(bytes, encoding);
+        if (response && call != nullptr) calls_.on_answered(*call, responder_, *response);
         return response && on_answered(ticks, sent, *response);
     };
 }
@@ -354,6 +364,8 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
                 offsets.erase({topic.name, partition.index});
         }
     }
+    for (const KafkaPartition& forgotten : to_partition_set(request.forgotten))
+        offsets.erase(forgotten);
     return {offsets, pending.version, request.bytes_max,
             request.isolation_level == kafka_wire::READ_COMMITTED, now_()};
 }

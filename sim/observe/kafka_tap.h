@@ -7,6 +7,7 @@
 
 #include "sim/base/kafka_checker.h"
 #include "sim/base/kafka_topic_messages.h"
+#include "sim/observe/call_tap.h"
 #include "sim/observe/transaction_tap.h"
 
 namespace mortar::sim {
@@ -20,7 +21,8 @@ class KafkaTap {
         : checkers_(checkers), find_topic_(std::move(find_topic)), now_(std::move(now)) {}
 
     void on_client_bytes(ConnId conn, ByteSpan bytes);
-    void on_broker_bytes(ConnId conn, ByteSpan bytes);
+    void on_broker_read(ConnId conn, std::size_t bytes) { calls_.on_read(conn, bytes); }
+    void on_broker_bytes(ConnId conn, ByteSpan bytes, BrokerTerm term = {});
 
     std::uint64_t acked_records() const { return acked_records_; }
 
@@ -41,7 +43,8 @@ class KafkaTap {
     struct Connection {
         ByteVector from_client;
         ByteVector from_broker;
-        bool awaits_bare_token = false;  // after SaslHandshake 0
+        std::uint64_t request_bytes = 0;  // of its whole frames so far
+        bool awaits_bare_token = false;   // after SaslHandshake 0
         std::deque<Pending> pending;
         FetchOffsets session_offsets;  // of its last fetch session
     };
@@ -142,6 +145,8 @@ class KafkaTap {
     bool has_transactions_ = false;
     FindTopic find_topic_;
     std::function<MonoTime()> now_;
+    CallTap calls_{checkers_, now_};
+    BrokerTerm responder_;  // of the response that is being read
     std::map<ConnId, Connection> connections_;
     kafka_wire::TopicIds topic_ids_;
     // What a name has stood for since a tick, once its deletion was sent.

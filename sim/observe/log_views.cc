@@ -6,6 +6,7 @@
 
 #include "core/base/assert.h"
 #include "sim/image/replica_marks.h"
+#include "sim/image/salvaged_records.h"
 
 namespace mortar::sim {
 namespace {
@@ -77,6 +78,22 @@ Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
     return Sequence(through);
 }
 
+std::optional<LogViews::Records> LogViews::without_damage(const BrokerNode& broker,
+                                                          const Image& image, PartitionKey key,
+                                                          Records readable) const {
+    const PartitionLog* log =
+        broker.is_ready() ? brokers_[broker.index()]->broker()->partition_log(key) : nullptr;
+    if (log == nullptr || log->failure()) return std::nullopt;
+    // The original tells what was synced, and this image may hold more.
+    SalvagedRecords salvaged = *world_.corruptions.salvaged(broker.index());
+    salvaged.add_log(image, key);
+    if (const auto trimmed = image.trimmed->find(key); trimmed != image.trimmed->end())
+        readable.insert(trimmed->second.begin(), trimmed->second.end());
+    salvaged.fill_holes(key, log->last_sequence(), readable);
+    MORTAR_SOMETIMES(true, "observer: a corrupt replica is checked around its damage");
+    return readable;
+}
+
 void LogViews::show(const BrokerNode& broker, const Image& image) {
     last_sequences_.clear();
     // A leader neither serves these nor claims to have them. Each is shown again by the leader that brings it back.
@@ -86,6 +103,15 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
         const Copy& copy = copy_in(image, broker.index(), Reader::SHOWN, key);
         const Records* records = &copy.log.records();
         const std::vector<SeenRecord>* found = &copy.found;
+        const std::optional<Records> patched =
+            is_rotten(broker, key) ? without_damage(broker, image, key, *records) : std::nullopt;
+        std::vector<SeenRecord> found_in_patched;
+        if (patched) {
+            for (const auto& [sequence, record] : *patched)
+                found_in_patched.push_back(record);
+            records = &*patched;
+            found = &found_in_patched;
+        }
         const std::vector<SeenRecord> more =
             what_others_hold(broker, key, records->empty() ? 0 : records->rbegin()->first);
         Records records_with_more;
@@ -104,7 +130,7 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
         }
         last_sequences_[key] = Sequence(records->empty() ? 0 : records->rbegin()->first);
         MORTAR_SOMETIMES(offline.contains(key), "observer: the leader has a log offline");
-        if (is_rotten(broker, key) || offline.contains(key)) continue;
+        if ((is_rotten(broker, key) && !patched) || offline.contains(key)) continue;
         for (auto& checker : checkers_)
             checker->on_log_view(key, *records, *found);
     }

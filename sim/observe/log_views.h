@@ -1,7 +1,7 @@
 // log_views: every partition log of every broker, as a reader with a god's eye finds it, shown to the checkers.
 // Shape:    note() learns from a broker which logs there are; show() lets the checkers see one broker's copies, and keeps how
-//           long they are. A copy whose bits flipped at rest is not shown: the reader stops at damage, which its broker
-//           may not have met yet.
+//           long they are. In a copy whose bits flipped at rest, what the disk held before stands in for the records
+//           that cannot be read, because its broker may not have met the damage yet.
 // Owns:     nothing of the world; brokers, checkers and view outlive it.
 // Source:   design 6 (checkers 2, 3, 9).
 #pragma once
@@ -55,6 +55,9 @@ class LogViews {
     const Copy& durable_copy(BrokerNode& broker, PartitionKey key) const {
         return copy_in(broker.durable_image(), broker.index(), Reader::DURABLE, key);
     }
+    // Nothing if the broker does not know where that log ends.
+    std::optional<Records> without_damage(const BrokerNode& broker, const Image& image,
+                                          PartitionKey key, Records readable) const;
     Sequence durable_through(BrokerNode& broker, PartitionKey key) const;
     std::vector<SeenRecord> what_others_hold(const BrokerNode& broker, PartitionKey key,
                                              std::uint64_t last_sequence) const;

@@ -7,7 +7,6 @@ void TransactionTap::on_initialized(KafkaTicks ticks, const kafka_wire::InitProd
     if (!request.transactional_id) return;
     tell_kafka_checkers(checkers_, [&](KafkaChecker& checker) {
         checker.on_epoch_given(ticks, *request.transactional_id, request.previous, given);
-        checker.on_transaction_timeout(milliseconds(request.transaction_timeout_ms));
     });
 }
 

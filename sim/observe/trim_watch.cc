@@ -21,6 +21,40 @@ void TrimWatch::look() {
     looked_at_ = brokers_.front()->node().world().now();
 }
 
+// Replicas differ in their padding. A leader has applied the trims of earlier ones before it takes office.
+std::uint64_t TrimWatch::kept_bytes(PartitionKey log, Sequence through) const {
+    BrokerNode* proposer = nullptr;
+    for (const ReplicaView& before : offices_) {
+        const ReplicaView now = brokers_[before.broker]->replica_view();
+        if (!now.is_leader && !before.is_leader) continue;
+        if (proposer != nullptr || now.is_leader != before.is_leader || now.life != before.life ||
+            now.leader_epoch != before.leader_epoch)
+            return UINT64_MAX;
+        proposer = brokers_[before.broker].get();
+    }
+    const Topic* topic =
+        proposer == nullptr ? nullptr : proposer->broker()->catalog().find_topic(log.topic_id);
+    if (topic == nullptr) return UINT64_MAX;
+    std::uint64_t bytes = 0;
+    for (const TopicId topic_id : {topic->topic_id, topic->compaction.companion}) {
+        for (std::uint16_t i = 0; topic_id != TopicId(0) && i < topic->partition_count; ++i) {
+            const PartitionKey key{topic_id, PartitionIndex(i)};
+            const PartitionLog* stored = proposer->broker()->partition_log(key);
+            if (stored == nullptr) return UINT64_MAX;
+            for (const SegmentExtent& segment : stored->extents())
+                bytes += key != log || segment.last > through ? segment.size_bytes : 0;
+        }
+    }
+    return bytes;
+}
+
+void TrimWatch::note_offices() {
+    look();
+    offices_.clear();
+    for (const auto& broker : brokers_)
+        offices_.push_back(broker->replica_view());
+}
+
 bool TrimWatch::read_catalog(const Catalog& catalog) {
     is_reading_ = true;
     if (catalog.last_mutation() > newest_mutation_) {

@@ -20,12 +20,16 @@ class TrimWatch {
     const TrimmedRecords& records() const { return records_; }
     // Reads the catalogs of the brokers that are ready or stopping.
     void look();
+    // The same, and it notes who leads.
+    void note_offices();
     // The last record whose removal some broker has applied.
     Sequence committed(PartitionKey log);
     // The same for its move to the companion.
     Sequence compacted(PartitionKey log);
     // Of a topic that once existed: whether some broker has applied its deletion.
     bool is_deleted(TopicId topic_id);
+    // See WorldView::kept_bytes.
+    std::uint64_t kept_bytes(PartitionKey log, Sequence through) const;
     // The broker may not be ready, and may die before the next look.
     void on_log_removed(BrokerNode& broker) { read_catalog(broker.broker()->catalog()); }
     // A broker has written a file. A new start is not in place yet then, so the old segments still count.
@@ -43,7 +47,8 @@ class TrimWatch {
     std::map<PartitionKey, Sequence> committed_;
     std::map<PartitionKey, CompactionSwitch> switches_;  // the latest
     MonoTime looked_at_;
-    bool is_reading_ = false;  // the checkers' questions then start no further look
+    std::vector<ReplicaView> offices_;  // by broker, as last noted
+    bool is_reading_ = false;           // the checkers' questions then start no further look
     // Of the newest catalog that was read.
     MutationId newest_mutation_;
     std::vector<TopicId> topics_;  // ascending

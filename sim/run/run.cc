@@ -12,19 +12,21 @@
 #include "sim/base/format_plan.h"
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
+#include "sim/base/rare_events.h"
 #include "sim/checkers/checkers.h"
 #include "sim/checkers/compaction_checker.h"
 #include "sim/checkers/disk_checkers.h"
 #include "sim/checkers/model_checker.h"
 #include "sim/observe/disk_watch.h"
+#include "sim/observe/wire_watch.h"
 #include "sim/run/corruption_watch.h"
 #include "sim/run/ending.h"
+#include "sim/run/leader_watch.h"
 #include "sim/run/long_ids.h"
 #include "sim/run/low_disks.h"
 #include "sim/run/old_images.h"
 #include "sim/run/releases.h"
 #include "sim/run/run_drill.h"
-#include "sim/run/traffic_watch.h"
 #include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
 #include "sim/state/fault_plan.h"
@@ -161,6 +163,14 @@ class Run {
                                                        state_.violations, std::move(events)));
     }
 
+    WireWatch::Events wire_events() {
+        return {[this] { leaders_.view_replicas(); },
+                [this](const PeerFrameSent& frame) {
+                    faults_.on_moment(state_.brokers[frame.from]->node(),
+                                      {peer::op_name(frame.op)});
+                }};
+    }
+
     RunControl run_control() {
         RunControl control;
         control.on_death = [this](SimNode& node, Duration back_after) {
@@ -256,10 +266,14 @@ class Run {
                            line);
             });
         }
-        state_.world.network().set_send_hook(
-            [this](const SendInfo& send, ByteSpan bytes) { traffic_.on_send(send, bytes); });
+        state_.world.network().set_send_hook([this](const SendInfo& send, ByteSpan bytes) {
+            if (state_.probe) state_.probe->on_send(send, bytes);
+            ++state_.report.events;
+            traffic_.on_send(send, bytes);
+        });
         state_.world.network().set_receive_hook([this](const SendInfo& receive, std::size_t bytes) {
             if (state_.probe) state_.probe->on_receive(receive, bytes);
+            traffic_.on_receive(receive, bytes);
             clients_->on_bytes_read(*receive.node);
         });
         for (const auto& broker : state_.brokers)
@@ -329,6 +343,9 @@ class Run {
 
     void on_rare(const char* name) {
         ++state_.report.rare[name];
+        if (state_.world.now() < state_.faults_end &&
+            std::ranges::count(EVENTS_UNDER_FAULTS, name) > 0)
+            ++state_.report.rare[name_under_faults(name)];
         for (const auto& broker : state_.brokers) {
             if (broker->node().scheduler().current() != nullptr)
                 faults_.on_moment(broker->node(), {name});
@@ -378,8 +395,6 @@ class Run {
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_down(node);
         leaders_.on_down(*broker);
-        state_.view.crashed.insert(broker->index());
-        clock_changes_when_down_[broker->index()] = node.clock().change_count();
         state_.trims.look();
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
@@ -395,9 +410,6 @@ class Run {
         state_.tell(node.name() + " up");
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_up(node);
-        // A power loss restarts the clock. Even after a clean shutdown it can tear a file's unsynced preallocation.
-        if (node.clock().change_count() != clock_changes_when_down_[broker->index()])
-            state_.view.crashed.insert(broker->index());
         supervisor_.start(*broker);
     }
 
@@ -415,7 +427,7 @@ class Run {
         help_the_first_start();
         traffic_.end_dead_connections();
         leaders_.look();
-        state_.trims.look();
+        state_.trims.note_offices();
         budget_.look();
     }
 
@@ -465,7 +477,7 @@ class Run {
     LeaderWatch leaders_{state_};
     std::unique_ptr<Clients> clients_;
     FaultRunner faults_;
-    TrafficWatch traffic_{state_, leaders_, faults_};
+    WireWatch traffic_{state_.world, state_.brokers, state_.view, state_.checkers, wire_events()};
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
     Releases releases_{state_, supervisor_};
     OldImages old_images_{state_};
@@ -473,7 +485,6 @@ class Run {
     CorruptionWatch corruptions_{state_};
     std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
-    std::map<std::size_t, std::uint64_t> clock_changes_when_down_;  // by broker
     bool had_respite_ = false;
 };
 

@@ -71,10 +71,9 @@ std::string describe_failure(const Error& error) {
 bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                const std::function<void(SimNode&)>& on_down) {
     const RunOptions& options = state.options;
-    const bool has_faults = options.nemesis != "none" || !options.script.empty();
     const auto wanted = [&](const std::string& name) -> std::uint64_t {
         return state.is_cluster() && options.scenario == nullptr &&
-                       (has_faults || options.pins.contains(name))
+                       (state.has_faults() || options.pins.contains(name))
                    ? state.params[name]
                    : 0;
     };

@@ -65,9 +65,9 @@ void Supervisor::start_again(BrokerNode& broker, Duration delay) {
         if (!broker.restart_asked) return;
         const bool is_clean = broker.stopping && !state_.view.has_disk_error(broker.index()) &&
                               !state_.view.corruptions.has_file(broker.index());
+        if (is_clean) broker.node().disk().forget_unfinished_writes();
         broker.node().kill();
         on_down_(broker.node());
-        if (is_clean) state_.view.crashed.erase(broker.index());
         faults_.bring_back(broker.node(), milliseconds(5));
     });
 }

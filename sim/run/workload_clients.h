@@ -18,8 +18,8 @@ class WorkloadClients : public Clients {
     explicit WorkloadClients(RunState& state)
         : workload_(state.world, state.params, state.faults_end), episodes_(state) {
         workload_.allow_seeks();
-        const bool has_faults = state.options.nemesis != "none" || !state.options.script.empty();
-        state.checkers.push_back(workload_.make_handler_checker(state.violations, has_faults));
+        state.checkers.push_back(
+            workload_.make_handler_checker(state.violations, state.has_faults()));
         state.checkers.push_back(workload_.make_library_checker(state.violations, state.view));
         if (auto checker = workload_.make_producer_checker(state.violations))
             state.checkers.push_back(std::move(checker));
@@ -28,9 +28,9 @@ class WorkloadClients : public Clients {
     }
 
     void start(RunControl control) override {
-        workload_.set_on_death(std::move(control.on_death));
+        workload_.set_on_death(control.on_death);
         workload_.start();
-        episodes_.start();
+        episodes_.start(control.on_death);
     }
     std::vector<SimNode*> nodes() const override { return workload_.nodes(); }
     void on_node_down(SimNode& node) override { workload_.on_node_down(node); }

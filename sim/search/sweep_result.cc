@@ -64,6 +64,11 @@ std::string list_details(const SweepResult& result) {
         text += fmt::format("  {:<20}{:>12}  {}\n", checker.name,
                             judged == tally.checks().end() ? 0 : judged->second, checker.invariant);
     }
+    text += "\nevents under random faults, by the seeds that showed them\n";
+    for (const std::string_view event : EVENTS_UNDER_FAULTS) {
+        const auto seen = tally.rare().find(name_under_faults(event));
+        text += fmt::format("  {:>7}   {}\n", seen == tally.rare().end() ? 0 : seen->second, event);
+    }
     text += "\nrare events, by the seeds that showed them (* expected)\n";
     std::vector<std::pair<std::uint64_t, const RareEvent*>> events;
     for (const RareEvent& event : rare_events()) {

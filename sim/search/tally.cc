@@ -25,10 +25,10 @@ constexpr double SWARM_WEAK_PERCENT_MAX = 10;
 constexpr std::size_t JUDGED_SEEDS_MIN = 50;
 constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26, 27, 28};
 constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
-// In so many default seeds, every checker judges. The rarest does so in one seed of twenty.
-constexpr std::size_t ALL_CHECKERS_SEEDS_MIN = 200;
+// The rarest of EVENTS_UNDER_FAULTS is in about one seed of twelve, so 200 seeds do not fall below this by chance.
+constexpr double UNDER_FAULTS_PERCENT_MIN = 2;
 // A single broker gives these nothing to judge.
-constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 85};
+constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 79, 85};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
 
 bool is_digit(char c) {
@@ -64,7 +64,7 @@ bool is_default_scenario(const RunOptions& run) {
 std::vector<int> expected_checkers(const RunOptions& run, std::size_t seed_count,
                                    bool has_clusters) {
     std::vector<int> expected;
-    if (seed_count >= ALL_CHECKERS_SEEDS_MIN && is_default_scenario(run)) {
+    if (seed_count >= FREQUENT_EVENT_SEEDS && is_default_scenario(run)) {
         for (const CheckerInfo& checker : checker_list()) {
             const int number = checker.number;
             if (number == HANDLER_PROTOCOL_CHECKER || number == USER_CHECK_CHECKER) continue;
@@ -188,6 +188,19 @@ std::vector<std::string> Tally::too_gentle() const {
         const auto judged = checks_.find(checker);
         if (!is_off && (judged == checks_.end() || judged->second == 0))
             reasons.push_back(fmt::format("{} judged nothing", checker_label(checker)));
+    }
+    if (seed_count() < FREQUENT_EVENT_SEEDS || !is_default_scenario(run_) || has_single_brokers())
+        return reasons;
+    for (const RareEvent& event : rare_events()) {
+        if (event.is_frequent && !rare_.contains(event.name))
+            reasons.push_back(fmt::format("never seen: {}", event.name));
+    }
+    for (const std::string_view event : EVENTS_UNDER_FAULTS) {
+        const auto seen = rare_.find(name_under_faults(event));
+        const double share = seen == rare_.end() ? 0 : percent(seen->second);
+        if (share < UNDER_FAULTS_PERCENT_MIN)
+            reasons.push_back(
+                fmt::format("{:.1f} % of the seeds reach '{}' under random faults", share, event));
     }
     return reasons;
 }

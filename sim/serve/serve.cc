@@ -99,6 +99,7 @@ class ServeScenario : public Scenario {
                 {"kafka", options_.first_kafka_port ? 1 : 0},
                 {"kafka_join_delay_ms",
                  options_.is_test ? 0 : defaults.kafka_initial_rebalance_delay_ms},
+                {"kafka_protocol", 0},
                 {"transaction_epoch_max", BrokerOptions().kafka_producer_epoch_max},
                 {"long_ids", 0},
                 {"disk", 1},

@@ -45,6 +45,10 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
         const InjectedErrors& injected = brokers[broker]->node().disk().injected_errors();
         return injected.lacked_space || !injected.failed_paths.empty();
     };
+    view.has_unfinished_write = [this](std::size_t broker, const std::string& directory) {
+        return brokers[broker]->node().disk().has_unfinished_write(directory);
+    };
+    view.kept_bytes = std::bind_front(&TrimWatch::kept_bytes, &trims);
     view.is_stopping = [this](std::size_t broker) { return brokers[broker]->stopping; };
     view.knows_clock_steps = [this] {
         return std::ranges::any_of(brokers, [](const auto& broker) {
@@ -53,7 +57,9 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     };
     checkers = make_checkers(view, violations, durable_logs);
     checkers.push_back(make_compaction_checker(view, world, history, violations));
-    checkers.push_back(std::make_unique<RetentionChecker>(view, world, violations));
+    auto retention = std::make_unique<RetentionChecker>(view, world, violations);
+    const MayDrop may_drop = std::bind_front(&RetentionChecker::may_drop, retention.get());
+    checkers.push_back(std::move(retention));
     checkers.push_back(make_boundary_checker(view, violations));
     checkers.push_back(make_admin_checker(brokers, view, violations));
     auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
@@ -66,13 +72,26 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(make_kafka_offset_checker(view, violations));
     checkers.push_back(make_kafka_generation_checker(violations));
     if (options.scenario == nullptr) checkers.push_back(make_kafka_bytes_checker(view, violations));
-    checkers.push_back(make_kafka_hold_checker(view, violations));
+    checkers.push_back(make_kafka_hold_checker(view, may_drop, violations));
     checkers.push_back(make_atomicity_checker(view, violations));
     checkers.push_back(make_isolation_checker(view, violations));
     checkers.push_back(make_durable_commit_checker(view, violations));
     checkers.push_back(make_fencing_checker(view, violations));
-    const auto calm_for = [this] { return std::max(world.now() - faults_end, Duration()); };
-    checkers.push_back(make_transaction_end_checker(calm_for, violations));
+    checkers.push_back(make_transaction_end_checker([this] { return calm_term(); },
+                                                    [this] { return world.now(); }, violations));
+    if (options.scenario != nullptr) return;
+    checkers.push_back(make_kafka_member_checker(view, violations));
+    checkers.push_back(make_fencing_cause_checker(view, violations));
+}
+
+std::optional<BrokerTerm> RunState::calm_term() const {
+    if (world.now() < faults_end) return std::nullopt;
+    for (const auto& broker : brokers) {
+        const ReplicaView office = broker->replica_view();
+        if (office.is_leader && broker->is_healthy())
+            return BrokerTerm{office.broker, office.life, office.leader_epoch};
+    }
+    return std::nullopt;
 }
 
 BrokerNode* RunState::broker_of(const SimNode& node) const {

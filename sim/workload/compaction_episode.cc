@@ -3,6 +3,7 @@
 // It stays, so that the end of the run and the drills meet it.
 #include <fmt/format.h>
 
+#include "sim/workload/drawn_settings.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/gathering_net.h"
@@ -29,6 +30,7 @@ class CompactionEpisode final : public Episode {
     Result<void> run(Fiber& fiber) override {
         MORTAR_TRY(raise_format(fiber));
         MORTAR_TRY(table_.create(fiber));
+        MORTAR_TRY(draw_settings(fiber));
         MORTAR_TRY(table_.write(fiber, 8));
         MORTAR_TRY(configure(fiber, true));
         if (also_deletes_) MORTAR_TRY(set_limit(fiber));
@@ -69,6 +71,13 @@ class CompactionEpisode final : public Episode {
                                  {"min.compaction.lag.ms", std::to_string(lag_ms)},
                                  {"max.compaction.lag.ms", std::to_string(max_lag_ms)},
                                  {"min.cleanable.dirty.ratio", rng_.one_in(2) ? "0.5" : "0.1"}});
+    }
+
+    Result<void> draw_settings(Fiber& fiber) {
+        TopicSettings settings;
+        for (const auto& [name, value] : draw_topic_settings(state_.params, rng_))
+            settings[name] = value.value();
+        return settings.empty() ? Result<void>() : table_.configure(fiber, settings);
     }
 
     Result<void> set_limit(Fiber& fiber) {

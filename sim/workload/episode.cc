@@ -12,7 +12,8 @@ Episode::Episode(RunState& state, const std::string& name)
       env_(client::client_env(node_.env())),
       rng_(state.world.stream(name, "episode")) {}
 
-void Episode::start() {
+void Episode::start(OnDeath on_death) {
+    on_death_ = std::move(on_death);
     node_.scheduler().spawn("app." + node_.name(), [this](Fiber& fiber) {
         if (const Result<void> done = run(fiber); !done.ok()) {
             state_.violations.report(13, "clients get through after every honest crash",

@@ -4,6 +4,7 @@
 
 #include "core/client/link.h"
 #include "sim/state/run_state.h"
+#include "sim/workload/episodes.h"
 
 namespace mortar::sim {
 
@@ -14,7 +15,7 @@ class Episode {
     Episode(const Episode&) = delete;
     Episode& operator=(const Episode&) = delete;
 
-    void start();
+    void start(OnDeath on_death);
     bool is_done() const { return is_done_; }
     // Call it before the destructor, because the fibers use the members of the derived class.
     void kill();
@@ -51,6 +52,7 @@ class Episode {
     SimNode& node_;
     client::ClientEnv env_;
     Rng rng_;
+    OnDeath on_death_;
 
   private:
     std::unique_ptr<client::Link> admin_;

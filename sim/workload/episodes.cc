@@ -23,6 +23,10 @@ Episodes::Episodes(RunState& state) {
         episodes_.push_back(make_retention_episode(state));
     if (params["compaction"] != 0 && Features(format_plan(params).first).compaction)
         episodes_.push_back(make_compaction_episode(state));
+    const bool compacts =
+        params["compaction"] != 0 || (has_kafka(params) && params["transactions"] != 0);
+    if (params["interruptions"] != 0 && compacts && state.has_faults())
+        episodes_.push_back(make_interruption_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
     if (has_kafka(params))
@@ -37,9 +41,9 @@ Episodes::~Episodes() {
         episode->kill();
 }
 
-void Episodes::start() {
+void Episodes::start(const OnDeath& on_death) {
     for (const auto& episode : episodes_)
-        episode->start();
+        episode->start(on_death);
 }
 
 bool Episodes::are_done() const {

@@ -1,13 +1,20 @@
 // Episodes: those that the parameters of a run switch on. One that is off adds no node and draws no random number.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <vector>
+
+#include "core/env/clock.h"
 
 namespace mortar::sim {
 
 class Episode;
+class SimNode;
 struct RunState;
+
+// An episode has killed this node, which is to be restarted after the delay.
+using OnDeath = std::function<void(SimNode& node, Duration back_after)>;
 
 // Each is described in its source file.
 std::unique_ptr<Episode> make_balancer_episode(RunState& state);
@@ -20,6 +27,7 @@ std::unique_ptr<Episode> make_import_episode(RunState& state);
 std::unique_ptr<Episode> make_rights_episode(RunState& state);
 std::unique_ptr<Episode> make_retention_episode(RunState& state);
 std::unique_ptr<Episode> make_compaction_episode(RunState& state);
+std::unique_ptr<Episode> make_interruption_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);
 std::unique_ptr<Episode> make_idle_topics_episode(RunState& state);
 std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state);
@@ -32,7 +40,7 @@ class Episodes {
     Episodes(const Episodes&) = delete;
     Episodes& operator=(const Episodes&) = delete;
 
-    void start();
+    void start(const OnDeath& on_death);
     bool are_done() const;
 
   private:

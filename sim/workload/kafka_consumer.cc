@@ -1,13 +1,17 @@
-// A member of a Kafka consumer group with eager rebalancing. While the faults last it also leaves, vanishes, stalls beyond its
+// A member of a Kafka consumer group, with eager rebalancing or in the new group protocol. While the faults last it also leaves, vanishes, stalls beyond its
 // session and commits in generations that are over. Every third member is static. It ends when the group has committed all
 // that the producers were acknowledged.
 #include <fmt/format.h>
 
 #include <algorithm>
 
+#include "core/base/assert.h"
 #include "sim/base/kafka_topic_messages.h"
+#include "sim/base/phases.h"
 #include "sim/checkers/kafka_checkers.h"
+#include "sim/workload/fetch_session_client.h"
 #include "sim/workload/kafka_episode.h"
+#include "sim/workload/modern_member.h"
 #include "sim/workload/workload.h"
 
 namespace mortar::sim {
@@ -17,6 +21,14 @@ class KafkaConsumer final : public KafkaEpisode {
   public:
     KafkaConsumer(RunState& state, std::size_t index, std::shared_ptr<KafkaProgress> progress)
         : KafkaEpisode(state, "kafka-consumer" + std::to_string(index), std::move(progress)) {
+        if (state.params["kafka_timeouts"] != 0) {
+            session_timeout_ = seconds(rng_.between(2, 8));
+            rebalance_timeout_ = seconds(rng_.between(2, 10));
+        }
+        // The new protocol names topics by their ids.
+        if (has_modern_members(state.params))
+            leader_.draw_version(kafka_wire::Metadata::API, 10, 13);
+        draw_protocol();
         if (index % 3 != 1) return;
         member_.instance_id = node_.name();
         coordinator_.use_newest_versions();
@@ -24,9 +36,6 @@ class KafkaConsumer final : public KafkaEpisode {
 
   private:
     static constexpr const char* GROUP = KAFKA_WORKLOAD_GROUP;
-    static constexpr Duration SESSION_TIMEOUT = seconds(6);
-    static constexpr Duration REBALANCE_TIMEOUT = seconds(3);
-    static constexpr Duration HEARTBEAT_INTERVAL = milliseconds(500);
 
     using Positions = std::map<KafkaPartition, std::int64_t>;
 
@@ -45,7 +54,7 @@ class KafkaConsumer final : public KafkaEpisode {
         if (!progress_->has_topic) return sleep(fiber, milliseconds(100));
         MORTAR_TRY(find_leader(fiber));
         MORTAR_TRY(find_coordinator(fiber));
-        if (!is_member_) return join(fiber);
+        if (!is_member_) return modern_ ? join_by_heartbeat(fiber) : join(fiber);
         if (!has_positions_) MORTAR_TRY(load_positions(fiber));
         MORTAR_TRY(fetch(fiber));
         if (positions_ != committed_ && (!faults_on() || !rng_.one_in(3)))
@@ -62,7 +71,25 @@ class KafkaConsumer final : public KafkaEpisode {
         if (rng_.one_in(2)) has_positions_ = false;
     }
 
+    // As a new process.
+    void draw_protocol() {
+        constexpr std::uint64_t ONLY_MODERN = 1;  // a value of the parameter
+        if (!has_modern_members(state_.params)) return;
+        modern_.reset();
+        if (state_.params["kafka_protocol"] != ONLY_MODERN && rng_.one_in(2)) return;
+        modern_.emplace(std::vector<std::string>{KAFKA_TOPIC, topic_name(0)}, rebalance_timeout_);
+        coordinator_.draw_version(ModernMember::Heartbeat::API, 0, 1);
+        coordinator_.draw_version(kafka_wire::OffsetCommit::API, 9, 10);
+    }
+
+    void restart() {
+        end_membership();
+        member_.member_id.clear();
+        draw_protocol();
+    }
+
     Result<void> find_coordinator(Fiber& fiber) {
+        if (has_modern_members(state_.params)) coordinator_.topic_ids() = leader_.topic_ids();
         if (coordinator_.is_open()) return {};
         return route_.connect_to_coordinator(fiber, coordinator_, GROUP);
     }
@@ -71,10 +98,11 @@ class KafkaConsumer final : public KafkaEpisode {
         const kafka_wire::Subscription subscription{{KAFKA_TOPIC, topic_name(0)}};
         const kafka_wire::JoinGroup request{
             .member = member_,
-            .session_timeout_ms = static_cast<std::int32_t>(SESSION_TIMEOUT.to_ms()),
-            .rebalance_timeout_ms = static_cast<std::int32_t>(REBALANCE_TIMEOUT.to_ms()),
+            .session_timeout_ms = static_cast<std::int32_t>(session_timeout_.to_ms()),
+            .rebalance_timeout_ms = static_cast<std::int32_t>(rebalance_timeout_.to_ms()),
             .protocols = {{"roundrobin", kafka_wire::encode(subscription)}}};
-        const auto joined = MORTAR_TRY(coordinator_.call(fiber, request, SESSION_TIMEOUT));
+        const Duration wait = std::max(session_timeout_, rebalance_timeout_);
+        const auto joined = MORTAR_TRY(coordinator_.call(fiber, request, wait));
         if (joined.error == kafka_wire::NO_ERROR || joined.error == kafka_wire::MEMBER_ID_REQUIRED)
             member_.member_id = joined.member_id;
         if (joined.error == kafka_wire::MEMBER_ID_REQUIRED) return {};
@@ -83,7 +111,7 @@ class KafkaConsumer final : public KafkaEpisode {
         kafka_wire::SyncGroup sync{member_, {}, request.protocol_type, joined.protocol};
         if (joined.leader == joined.member_id && !joined.skips_assignment)
             sync.assignments = assign(joined.members);
-        const auto synced = MORTAR_TRY(coordinator_.call(fiber, sync, SESSION_TIMEOUT));
+        const auto synced = MORTAR_TRY(coordinator_.call(fiber, sync, wait));
         if (synced.head.error != kafka_wire::NO_ERROR)
             return on_group_error("SyncGroup", synced.head.error);
         const auto assignment = kafka_wire::decode<kafka_wire::Assignment>(synced.assignment);
@@ -91,6 +119,36 @@ class KafkaConsumer final : public KafkaEpisode {
         assigned_ = assignment->topics;
         is_member_ = true;
         has_positions_ = false;
+        return {};
+    }
+
+    Result<void> join_by_heartbeat(Fiber& fiber) {
+        if (member_.member_id.empty()) member_.member_id = next_value();
+        member_.generation = ModernMember::Heartbeat::JOINS;
+        assigned_.clear();
+        has_positions_ = false;
+        return modern_heartbeat(fiber);
+    }
+
+    // It gives up revoked partitions at once, and says so in its next heartbeat.
+    Result<void> modern_heartbeat(Fiber& fiber) {
+        const auto response =
+            MORTAR_TRY(coordinator_.call(fiber, modern_->request(member_, assigned_)));
+        // The previous process of a static member keeps its place until its session ends.
+        if (response.error == kafka_wire::UNRELEASED_INSTANCE_ID)
+            return sleep(fiber, KAFKA_HEARTBEAT_INTERVAL);
+        if (response.error != kafka_wire::NO_ERROR)
+            return on_group_error("ConsumerGroupHeartbeat", response.error);
+        modern_->on_success();
+        is_member_ = true;
+        if (response.assignment &&
+            to_partition_set(*response.assignment) != to_partition_set(assigned_)) {
+            stale_commit_ = commit_request();
+            assigned_ = *response.assignment;
+            has_positions_ = false;
+            next_heartbeat_at_ = {};
+        }
+        member_.generation = response.epoch;
         return {};
     }
 
@@ -112,8 +170,10 @@ class KafkaConsumer final : public KafkaEpisode {
     Result<void> on_group_error(const char* api, std::int16_t error) {
         const bool is_unknown =
             error == kafka_wire::UNKNOWN_MEMBER_ID || error == kafka_wire::FENCED_INSTANCE_ID;
+        // It has missed a response, which its next heartbeat repeats.
+        if (error == kafka_wire::STALE_MEMBER_EPOCH) return {};
         if (!is_unknown && error != kafka_wire::ILLEGAL_GENERATION &&
-            error != kafka_wire::REBALANCE_IN_PROGRESS)
+            error != kafka_wire::FENCED_MEMBER_EPOCH && error != kafka_wire::REBALANCE_IN_PROGRESS)
             return check(api, error);
         end_membership();
         if (is_unknown) member_.member_id.clear();
@@ -190,7 +250,9 @@ class KafkaConsumer final : public KafkaEpisode {
         for (const auto& [partition, offset] : positions_)
             kafka_wire::add_partition(request.topics, partition.first,
                                       {partition.second, offset, draw_limit()});
+        if (uses_sessions_) request = session_.shorten(std::move(request));
         const auto response = MORTAR_TRY(leader_.call(fiber, std::move(request), wait));
+        if (!session_.on_response(response)) return {};
         MORTAR_TRY(check("Fetch", response.error));
         for (const auto& topic : response.topics) {
             for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions)
@@ -201,11 +263,15 @@ class KafkaConsumer final : public KafkaEpisode {
 
     Result<void> process(Fiber& fiber, const KafkaPartition& partition,
                          const kafka_wire::Fetch::Fetched& fetched) {
+        if (!positions_.contains(partition))
+            return make_error(ErrorCode::DAMAGED,
+                              "Fetch returns a partition that it was not asked for");
         if (fetched.error == kafka_wire::OFFSET_OUT_OF_RANGE)
             return reset_to_earliest(fiber, partition);
         MORTAR_TRY(check("Fetch", fetched.error));
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");
+        MORTAR_SOMETIMES(!batches->empty(), "kafka: a fetch returns records");
         std::int64_t& consumed = progress_->consumed_ends[partition];
         for (const kafka_wire::Batch& batch : *batches) {
             for (const kafka_wire::Record& record : batch.records) {
@@ -249,16 +315,24 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     Result<void> heartbeat(Fiber& fiber) {
-        next_heartbeat_at_ = after(HEARTBEAT_INTERVAL);
+        next_heartbeat_at_ = after(KAFKA_HEARTBEAT_INTERVAL);
+        if (modern_) return modern_heartbeat(fiber);
         const auto response = MORTAR_TRY(coordinator_.call(fiber, kafka_wire::Heartbeat{member_}));
         return on_group_error("Heartbeat", response.error);
     }
 
     Result<void> leave(Fiber& fiber) {
-        const kafka_wire::LeaveGroup request{GROUP, {{member_.member_id}}};
-        end_membership();
-        member_.member_id.clear();
-        if (!member_.instance_id) MORTAR_TRY(coordinator_.call(fiber, request));
+        kafka_wire::Membership leaving = member_;
+        const bool was_modern = modern_.has_value();
+        restart();
+        if (was_modern && !leaving.member_id.empty()) {
+            using Heartbeat = ModernMember::Heartbeat;
+            leaving.generation = leaving.instance_id ? Heartbeat::PAUSES : Heartbeat::LEAVES;
+            MORTAR_TRY(coordinator_.call(fiber, Heartbeat{leaving}));
+        } else if (!leaving.instance_id) {
+            MORTAR_TRY(
+                coordinator_.call(fiber, kafka_wire::LeaveGroup{GROUP, {{leaving.member_id}}}));
+        }
         return {};
     }
 
@@ -301,11 +375,10 @@ class KafkaConsumer final : public KafkaEpisode {
             return sleep(fiber, milliseconds(rng_.between(0, 2'000)));
         }
         if (rng_.one_in(250)) {
-            end_membership();
-            member_.member_id.clear();
+            restart();
             return make_error(ErrorCode::CONNECTION_CLOSED, "the consumer crashes");
         }
-        return rng_.one_in(250) ? sleep(fiber, SESSION_TIMEOUT + seconds(1)) : Result<void>();
+        return rng_.one_in(250) ? sleep(fiber, KAFKA_SESSION_TIMEOUT + seconds(1)) : Result<void>();
     }
 
     Result<void> look_for_the_end(Fiber& fiber) {
@@ -319,6 +392,11 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     const bool splits_batches_ = state_.params["kafka_batches"] != 0;
+    const bool uses_sessions_ = state_.params["kafka_sessions"] != 0;
+    Duration session_timeout_ = KAFKA_SESSION_TIMEOUT;  // in the classic protocol
+    Duration rebalance_timeout_ = seconds(3);
+    FetchSessionClient session_;  // like a real client's, it outlives its connection
+    std::optional<ModernMember> modern_;
     KafkaConnection coordinator_{node_, rng_};
     kafka_wire::Membership member_{GROUP};
     bool is_member_ = false;  // as far as it knows

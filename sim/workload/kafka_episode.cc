@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "sim/base/kafka_topic_messages.h"
+#include "sim/workload/drawn_settings.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
 
@@ -15,6 +16,8 @@ std::vector<std::unique_ptr<Episode>> make_kafka_episodes(RunState& state) {
         episodes.push_back(make_kafka_producer(state, i, progress));
     for (std::size_t i = 0; i < state.params["kafka_members"]; ++i)
         episodes.push_back(make_kafka_consumer(state, i, progress));
+    if (state.params["overload"] != 0 && state.is_cluster() && state.has_faults())
+        episodes.push_back(make_overload_episode(state, progress));
     return episodes;
 }
 
@@ -73,8 +76,9 @@ Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
 }
 
 Result<void> KafkaEpisode::create_kafka_topic(Fiber& fiber) {
-    const kafka_wire::CreateTopics request{
+    kafka_wire::CreateTopics request{
         {{KAFKA_TOPIC, static_cast<std::int32_t>(state_.params["partitions"])}}, 3'000};
+    request.topics[0].settings = draw_topic_settings(state_.params, rng_);
     const std::int16_t error = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).error;
     if (error != kafka_wire::TOPIC_ALREADY_EXISTS) MORTAR_TRY(check("CreateTopics", error));
     progress_->has_topic = true;

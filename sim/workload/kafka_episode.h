@@ -4,14 +4,13 @@
 // Errors: a step that fails is repeated on new connections, unless no fault can explain the error.
 #pragma once
 
+#include "sim/base/kafka_calls.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/kafka_route.h"
 
 namespace mortar::sim {
 
 inline constexpr const char* KAFKA_TOPIC = "kafka";
-
-using KafkaPartition = std::pair<std::string, std::int32_t>;  // topic and index
 
 // What the Kafka clients of a run tell each other.
 struct KafkaProgress {
@@ -53,5 +52,7 @@ std::unique_ptr<Episode> make_kafka_producer(RunState& state, std::size_t index,
                                              std::shared_ptr<KafkaProgress> progress);
 std::unique_ptr<Episode> make_kafka_consumer(RunState& state, std::size_t index,
                                              std::shared_ptr<KafkaProgress> progress);
+std::unique_ptr<Episode> make_overload_episode(RunState& state,
+                                               std::shared_ptr<KafkaProgress> progress);
 
 }  // namespace mortar::sim

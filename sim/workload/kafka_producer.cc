@@ -170,6 +170,8 @@ class KafkaProducer final : public KafkaEpisode {
         bool has_lost_leader = false;
         for (const KafkaSender::Outcome& outcome : outcomes) {
             if (outcome.error == kafka_wire::NO_ERROR) {
+                MORTAR_SOMETIMES(format_plan(state_.params).last == 3,
+                                 "kafka: a batch is stored in format 3");
                 std::int64_t& end = progress_->acked_ends[outcome.partition];
                 end = std::max(end, outcome.end_offset);
                 continue;

@@ -5,6 +5,7 @@
 #include "core/client/queries.h"
 #include "sim/base/kafka_isolation.h"
 #include "sim/base/kafka_topic_messages.h"
+#include "sim/workload/drawn_settings.h"
 #include "sim/workload/transaction_pipeline.h"
 
 namespace mortar::sim {
@@ -56,6 +57,9 @@ class PipelineAuditor final : public PipelineClient {
              {Pipeline::OUTPUT, PipelineInput::OUTPUT_PARTITION_COUNT}}};
         request.topics[0].settings = {{"cleanup.policy", "compact"}, {"segment.ms", "1000"}};
         request.topics[1].settings = {{"retention.ms", "1000"}};
+        for (kafka_wire::CreateTopics::Topic& topic : request.topics)
+            std::ranges::move(draw_topic_settings(state_.params, rng_),
+                              std::back_inserter(topic.settings));
         const auto response = MORTAR_TRY(leader_.call(fiber, request));
         for (const auto& created : response.topics) {
             if (created.error != kafka_wire::TOPIC_ALREADY_EXISTS)

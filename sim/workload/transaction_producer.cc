@@ -3,25 +3,6 @@
 #include <algorithm>
 
 namespace mortar::sim {
-namespace {
-
-template <class Response>
-std::int16_t first_error_in(const Response& response) {
-    if constexpr (requires { response.error; }) {
-        return response.error;
-    } else {
-        for (const auto& topic : response.topics) {
-            for (const auto& partition : topic.partitions) {
-                if (partition.error != kafka_wire::NO_ERROR &&
-                    partition.error != kafka_wire::OPERATION_NOT_ATTEMPTED)
-                    return partition.error;
-            }
-        }
-        return kafka_wire::NO_ERROR;
-    }
-}
-
-}  // namespace
 
 template <class Request>
 Result<typename Request::Response> TransactionalProducer::send_until_decided(
@@ -31,7 +12,7 @@ Result<typename Request::Response> TransactionalProducer::send_until_decided(
         response = MORTAR_TRY(leader_.call(fiber, request));
         if (faults_on() && rng_.one_in(60))
             return make_error(ErrorCode::CONNECTION_CLOSED, "the response is lost");
-        return first_error_in(response);
+        return kafka_wire::first_error_in(response);
     };
     const std::int16_t error = MORTAR_TRY(ask(fiber, Request::API.name, call));
     if (is_fencing(error)) return make_error(FENCED);

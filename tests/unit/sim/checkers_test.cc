@@ -845,14 +845,20 @@ TEST_F(NoFalseAlarm, fires_for_each_file_but_the_corrupt_one) {
     EXPECT_EQ(violations_.all().size(), 3u);
 }
 
-TEST_F(NoFalseAlarm, fires_for_a_new_torn_tail_after_a_clean_shutdown) {
-    view_.crashed = {0};
-    checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/0");
-    view_.crashed = {1};
+TEST_F(NoFalseAlarm, fires_for_a_torn_tail_of_a_log_without_an_unfinished_write) {
+    view_.has_unfinished_write = [](std::size_t broker, const std::string& directory) {
+        return broker == 0 && directory == "topics/1/0";
+    };
     checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/0");
     ASSERT_TRUE(clean(24));
     checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/1");
-    EXPECT_TRUE(fired(24));
+    checker(24).on_alarm(0, Alarm::JOURNAL_TAIL_TORN, "found=journal/1.jnl");
+    checker(24).on_alarm(1, Alarm::LOG_TAIL_CUT, "log=1/0");
+    EXPECT_EQ(violations_.all().size(), 3u);
+    // Recovery may leave a torn tail in place.
+    view_.has_unfinished_write = [](std::size_t, const std::string&) { return false; };
+    checker(24).on_alarm(0, Alarm::LOG_TAIL_CUT, "log=1/0");
+    EXPECT_EQ(violations_.all().size(), 3u);
 }
 
 TEST_F(NoFalseAlarm, fires_for_copies_that_diverge) {

@@ -469,11 +469,13 @@ class TransactionCheckers : public KafkaCheckers {
         checkers.push_back(make_isolation_checker(view, violations));
         checkers.push_back(make_fencing_checker(view, violations));
         checkers.push_back(make_kafka_offset_checker(view, violations));
-        checkers.push_back(
-            make_transaction_end_checker([this] { return now - MonoTime(); }, violations));
+        checkers.push_back(make_transaction_end_checker([this] { return term; },
+                                                        [this] { return now; }, violations));
         initialize(0);
         write(first);
     }
+
+    std::optional<BrokerTerm> term = BrokerTerm();
 
     static Batch transactional(Batch batch) {
         batch.is_transactional = true;
@@ -510,7 +512,14 @@ class TransactionCheckers : public KafkaCheckers {
 TEST_F(TransactionCheckers, find_wrong_reads_and_a_transaction_that_hangs) {
     read_committed(0);
     EXPECT_EQ(take_broken(), "");
+    // The time of an earlier leader does not count.
     now = now + seconds(60);
+    term->leader_epoch = LeaderEpoch(2);
+    read_committed(0);
+    now = now + seconds(3);
+    read_committed(0);
+    EXPECT_EQ(take_broken(), "");
+    now = now + milliseconds(1);
     read_committed(0);
     EXPECT_EQ(take_broken(), "every transaction ends");
     read_committed(2);

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "sim/base/checker_names.h"
+#include "sim/base/rare_events.h"
 
 namespace mortar::sim::sweep_test {
 namespace {
@@ -160,7 +161,17 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
     }
     for (const CheckerInfo& checker : checker_list())
         reports_[1].checks[checker.number] = 1;
+    for (const RareEvent& event : rare_events())
+        reports_[1].rare[event.name] = 1;
+    // Each of these must be in 2 % of the seeds.
+    for (std::size_t i = 0; i < 8; ++i) {
+        EXPECT_EQ(judge(), EXIT_VACUOUS);
+        for (const std::string_view event : EVENTS_UNDER_FAULTS)
+            reports_[i].rare[name_under_faults(event)] = 1;
+    }
     EXPECT_EQ(judge(), EXIT_CLEAN);
+    reports_[1].rare.erase(std::ranges::find_if(rare_events(), &RareEvent::is_frequent)->name);
+    EXPECT_EQ(judge(), EXIT_VACUOUS);
 }
 
 TEST_F(SweepRules, every_checker_must_judge_in_200_default_seeds) {

@@ -1,0 +1,63 @@
+#include "sim/workload/drawn_settings.h"
+
+#include <algorithm>
+#include <array>
+
+#include "core/service/setting_definitions.h"
+#include "sim/base/format_plan.h"
+
+namespace mortar::sim {
+namespace {
+
+bool is_left_to_caller(std::string_view name) {
+    constexpr std::array<std::string_view, 8> NAMES = {
+        SETTING_CLEANUP_POLICY,        SETTING_RETENTION_MS,
+        SETTING_RETENTION_BYTES,       SETTING_DELETE_RETENTION_MS,
+        SETTING_MIN_COMPACTION_LAG_MS, SETTING_DIRTY_RATIO,
+        SETTING_MAX_COMPACTION_LAG_MS, SETTING_SEGMENT_MS};
+    return std::ranges::count(NAMES, name) > 0;
+}
+
+// The values that the workload can live with.
+std::pair<std::int64_t, std::int64_t> range_of(const SettingDefinition& setting,
+                                               const Params& params) {
+    constexpr std::int64_t BATCH_BYTES_MAX = 200'000;
+    constexpr std::int64_t CLOCKS_APART_MS_MAX = std::int64_t{3} * 24 * 3600 * 1000;
+    constexpr std::int64_t QUICK_LEVEL_MAX = 9;
+    const std::int64_t max = std::min<std::int64_t>(
+        setting.max, setting.type == SettingDefinition::Type::INT ? INT32_MAX : INT64_MAX);
+    if (setting.name == SETTING_IN_SYNC_REPLICAS) return {1, params["nodes"]};
+    if (setting.name.ends_with("message.bytes")) return {BATCH_BYTES_MAX, max};
+    if (setting.name.starts_with("message.timestamp")) return {CLOCKS_APART_MS_MAX, max};
+    if (setting.name.ends_with(".level")) return {1, QUICK_LEVEL_MAX};
+    return {setting.min, max};
+}
+
+std::string draw_value(const SettingDefinition& setting, const Params& params, Rng& rng) {
+    using Type = SettingDefinition::Type;
+    if (setting.type == Type::INT || setting.type == Type::LONG) {
+        const auto [min, max] = range_of(setting, params);
+        return std::to_string(rng.one_in(4) ? max : rng.between(min, std::min(max, min + 4096)));
+    }
+    if (setting.type == Type::BOOLEAN)
+        return setting.effect.empty() && rng.one_in(2) ? "true" : "false";
+    const std::vector<std::string_view> choices = split_setting_list(setting.choices);
+    return std::string(setting.choices.empty() ? setting.default_value.value_or("3.0")
+                                               : choices[rng.below(choices.size())]);
+}
+
+}  // namespace
+
+std::vector<kafka_wire::Setting> draw_topic_settings(const Params& params, Rng& rng) {
+    std::vector<kafka_wire::Setting> settings;
+    if (params["topic_settings"] == 0 || format_plan(params).first < 4) return settings;
+    for (const SettingDefinition& setting : setting_definitions()) {
+        // The codec changes most, so it is always drawn.
+        if (setting.name == SETTING_COMPRESSION ||
+            (!is_left_to_caller(setting.name) && rng.one_in(2)))
+            settings.push_back({std::string(setting.name), draw_value(setting, params, rng)});
+    }
+    return settings;
+}
+
+}  // namespace mortar::sim

@@ -1,0 +1,24 @@
+// FetchSessionClient is a consumer's side of a fetch session (KIP-227): after a full request, it names only what has changed.
+#pragma once
+
+#include <map>
+
+#include "sim/base/kafka_calls.h"
+#include "sim/base/kafka_messages.h"
+
+namespace mortar::sim {
+
+class FetchSessionClient {
+  public:
+    // Takes a request that names all partitions.
+    kafka_wire::Fetch shorten(kafka_wire::Fetch request);
+    // False if the broker no longer has the session, so that the fetch must be repeated.
+    bool on_response(const kafka_wire::Fetch::Response& response);
+
+  private:
+    std::int32_t id_ = 0;
+    std::int32_t epoch_ = 0;
+    std::map<KafkaPartition, std::pair<std::int64_t, std::int32_t>> known_;  // offset and limit
+};
+
+}  // namespace mortar::sim

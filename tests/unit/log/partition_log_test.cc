@@ -497,6 +497,33 @@ TEST(PartitionLog, a_checkpoint_that_found_no_space_is_written_at_close) {
               world.log->last_sequence().next());
 }
 
+TEST(PartitionLog, does_not_count_the_zeros_after_its_last_record_in_its_pieces) {
+    constexpr std::size_t ZERO_BYTES = 200'000;
+    LogWorld world(1, small_segments(1u << 20));
+    world.open();
+    world.append_batches({3});
+    world.close();
+    // A crash leaves what the writer has preallocated.
+    world.restart(false);
+    ByteVector segment = world.disk.bytes(world.segments().at(0));
+    const std::size_t used_bytes = segment.size();
+    segment.resize(used_bytes + ZERO_BYTES);
+    world.disk.put(world.segments().at(0), segment);
+    world.open();
+    // The block layout has end marks, by which recovery knows the size.
+    if (!world.log->writes_blocks()) {
+        ASSERT_GT(world.log->extents().at(0).size_bytes, ZERO_BYTES);
+    }
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        std::uint64_t counted_bytes = 0;
+        const std::vector<SegmentExtent> pieces = world.log->pieces(fiber, 16u << 10).value();
+        for (const SegmentExtent& piece : pieces)
+            counted_bytes += piece.size_bytes;
+        EXPECT_GT(counted_bytes, 0u);
+        EXPECT_LE(counted_bytes, used_bytes);
+    }));
+}
+
 TEST(PartitionLog, is_whole_or_gone_when_a_crash_cuts_its_removal_short) {
     bool was_removed = false;
     for (std::uint64_t stop = 1; !was_removed; ++stop) {

@@ -89,6 +89,30 @@ TEST_F(LogCreation, a_committed_log_opens_only_when_its_creation_is_synced) {
     });
 }
 
+struct NoGroups {
+    void end_group(GroupId /*group_id*/) {}
+    Result<void> remove_group(Fiber& /*fiber*/, GroupId /*group_id*/) { return {}; }
+    void on_partitions_added(GroupId /*group_id*/) {}
+    void on_partitions_opened(GroupId /*group_id*/) {}
+};
+
+// Only a leader has a delivery. Its followers can commit a creation before it has synced that itself.
+TEST_F(LogCreation, a_leader_also_waits_for_its_own_sync) {
+    NoGroups groups;
+    as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
+        keeper.set_delivery(&groups);
+        stall_metadata(seconds(2));
+        receive(TopicCreated{"a", 1});
+        commit_all();
+        wait(fiber, seconds(1));
+        EXPECT_TRUE(metadata_->is_all_applied());
+        EXPECT_EQ(metadata_->flushed(), Sequence(0));
+        EXPECT_FALSE(is_open(FIRST_TOPIC));
+        wait(fiber, milliseconds(1100));
+        EXPECT_TRUE(is_open(FIRST_TOPIC));
+    });
+}
+
 TEST_F(LogCreation, only_the_synced_part_of_the_tail_opens) {
     as_follower([&](Fiber& fiber, TopicKeeper& keeper) {
         receive(TopicCreated{"a", 1});

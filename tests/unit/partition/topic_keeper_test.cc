@@ -99,6 +99,19 @@ TEST_F(TopicKeeperTest, is_not_done_with_a_deletion_before_its_commit_is_saved) 
     });
 }
 
+// The keeper does not run, so it removes no file.
+TEST_F(TopicKeeperTest, ends_the_service_of_a_topic_as_soon_as_its_deletion_is_applied) {
+    with_keeper([&](Fiber& fiber, TopicKeeper&) {
+        ASSERT_TRUE(metadata->propose(fiber, TopicCreated{"a", 1}).ok());
+        const Topic topic = *metadata->catalog().find_topic("a");
+        ASSERT_TRUE(table.open_topic(fiber, topic).ok());
+        const PartitionKey log{topic.topic_id, PartitionIndex(0)};
+        ASSERT_NE(table.find(log), nullptr);
+        ASSERT_TRUE(metadata->propose(fiber, TopicDeleted{topic.topic_id}).ok());
+        EXPECT_EQ(table.find(log), nullptr);
+    });
+}
+
 // A restart finds the directories of topics whose removal was postponed.
 class ManyLeftoversTest : public TopicKeeperTest {
   protected:

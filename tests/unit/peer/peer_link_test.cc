@@ -2,6 +2,7 @@
 #include "core/peer/peer_link.h"
 
 #include "core/fiber/deadline.h"
+#include "core/peer/cluster_id.h"
 #include "tests/unit/peer/peer_world.h"
 
 namespace mortar::peer::peer_link_test {
@@ -250,6 +251,34 @@ TEST(PeerLinks, refuse_another_cluster_but_not_a_blank_node) {
     joined.fill(std::byte{1});
     world[1].links->set_cluster_id(joined);
     EXPECT_TRUE(world.run_until_linked(seconds(3)));
+}
+
+// A node of a restored cluster gets its final id at each moment of its first handshakes.
+TEST(PeerLinks, tell_a_cluster_id_that_changed_during_the_handshake) {
+    const ClusterId restored = provisional_cluster_id(7, LeaderEpoch(3));
+    const ClusterId drawn = draw_cluster_id(restored, 2);
+    int unnoticed_count = 0;
+    for (Duration delay; delay < milliseconds(200); delay = delay + milliseconds(5)) {
+        PeerWorld world(2);
+        for (const std::size_t i : {0u, 1u}) {
+            world[i].options.identity.cluster_id = restored;
+            world[i].options.is_unwritten = [] { return true; };
+            world.world.network().break_path(world[i].sim, world[1 - i].sim,
+                                             {.latency = milliseconds(30)});
+        }
+        world.start_all();
+        world.world.run_for(delay);
+        // There is no channel that the change could close.
+        const bool is_unknown = world[0].links->identity_of(NodeId(1)) == nullptr;
+        world[0].links->set_cluster_id(drawn);
+        const auto told = [&] { return world[1].links->identity_of(NodeId(0)); };
+        ASSERT_TRUE(world.run_until([&] { return told() != nullptr; }));
+        if (is_unknown && told()->cluster_id == restored) ++unnoticed_count;
+        EXPECT_TRUE(world.run_until([&] {
+            return world.all_linked() && told()->cluster_id == drawn;
+        })) << delay.to_ms();
+    }
+    EXPECT_GT(unnoticed_count, 0);
 }
 
 TEST(PeerLinks, a_wrong_address_is_told_and_disturbs_nobody) {

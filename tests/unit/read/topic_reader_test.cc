@@ -1,3 +1,4 @@
+#include "core/fiber/group.h"
 #include "tests/unit/read/read_world.h"
 
 namespace mortar::topic_reader_test {
@@ -121,6 +122,49 @@ TEST_F(TopicReading, a_read_ends_early_among_many_gaps) {
         const Sequence next = read_from(1, true).value();
         EXPECT_GT(next, Sequence(301));
         EXPECT_LT(next, last());
+    });
+}
+
+TEST_F(TopicReading, finds_the_last_messages_before_a_wide_hole_in_a_batch) {
+    run([&] {
+        constexpr std::uint32_t WIDE = 1U << 29U;
+        add_kafka({{0, 0, 10'000}, {1}, {2}}, WIDE, kafka::Compression::NONE);
+        add_native(1);
+        ASSERT_EQ(last(), Sequence(WIDE + 1));
+        EXPECT_EQ(locate(Origin::LAST, 3), Sequence(2));
+    });
+}
+
+TEST_F(TopicReading, reports_the_end_from_which_it_counted_the_last_messages) {
+    run([&] {
+        // More than the cache holds, so the search waits for the disk.
+        for (int i = 0; i < 20; ++i)
+            add_kafka({{0, 0, 300'000}}, 1, kafka::Compression::NONE);
+        node.disk().set_speed({.read = seconds(1)});
+        std::vector<ReadLocation> found;
+        Group searching(env.scheduler);
+        searching.spawn("test.search", [&](Fiber& own) {
+            found = reader.locate(own, {KEY.topic_id, KEY.partition, Origin::LAST, 19}).value();
+        });
+        ASSERT_TRUE(env.scheduler.sleep_until(*fiber, env.clock.now() + milliseconds(1)).ok());
+        add_native(1);
+        EXPECT_TRUE(found.empty());
+        ASSERT_TRUE(searching.join(*fiber).ok());
+        const auto& [position, end] = found.at(0);
+        EXPECT_EQ(position.sequence, Sequence(2));
+        EXPECT_EQ(end, Sequence(20));
+    });
+}
+
+TEST_F(TopicReading, an_offline_partition_gives_a_final_error_only_when_it_needs_an_operator) {
+    run([&] {
+        add_native(1);
+        Partition& partition = *table.find(KEY);
+        partition.set_availability(Availability::OFFLINE);
+        partition.set_needs_operator(false);
+        EXPECT_TRUE(read_from(1, true).is(ErrorCode::QUORUM_LOST));
+        partition.set_needs_operator(true);
+        EXPECT_TRUE(read_from(1, true).is(ErrorCode::DIVERGENT_COMMITTED));
     });
 }
 

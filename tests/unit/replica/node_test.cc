@@ -548,6 +548,30 @@ TEST(ReplicaNode, a_blank_node_is_taken_in_by_a_new_election) {
     EXPECT_FALSE(wiped.store->is_blank());
 }
 
+// It stands for a later epoch while it is being installed, and loses.
+TEST(ReplicaNode, a_blank_node_tells_its_leader_of_a_later_promise) {
+    Cluster cluster;
+    start_with_records(cluster);
+    Cluster::Node& wiped = cluster[2];
+    wiped.kill(false);
+    wiped.log().lose_all();
+    wiped.log().set_flush_time(seconds(1));
+    wiped.sim.disk().wipe();
+    restart(wiped);
+    ASSERT_TRUE(cluster.run_until(
+        [&] { return cluster.leader() != nullptr && !wiped.log().records.empty(); }, seconds(10)));
+    const LeaderEpoch installing = *cluster.leader()->office_epoch;
+    ASSERT_EQ(wiped.store->promised_epoch(), installing);
+    wiped.sim.env().scheduler.spawn("stand", [&](Fiber& fiber) {
+        EXPECT_TRUE(wiped.store->promise(fiber, installing.next(), NodeId(2)).ok());
+    });
+    ASSERT_TRUE(cluster.run_until([&] { return wiped.store->promised_epoch() > installing; },
+                                  milliseconds(100)));
+    ASSERT_TRUE(wiped.store->is_blank());
+    EXPECT_TRUE(cluster.run_until([&] { return !wiped.store->is_blank(); }, seconds(10)))
+        << cluster.lines;
+}
+
 // The disk of the leader is full; its log claims a record that it never wrote, and no other copy is known to be whole.
 TEST(ReplicaNode, does_not_lead_with_a_log_that_is_closed) {
     Cluster cluster;
@@ -609,6 +633,35 @@ TEST(ReplicaNode, a_follower_learns_a_commit_that_overtook_its_records) {
         EXPECT_EQ(node->log().commit_seq(), Sequence(21));
 }
 
+TEST(ReplicaNode, goes_on_sending_after_a_late_gap_that_names_trimmed_records) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    MemoryLog& log = cluster[0].log();
+    MemoryLog& slow = cluster[2].log();
+    const LogEnd before = slow.end();
+    slow.set_flush_time(seconds(2));
+    cluster.publish();
+    ASSERT_TRUE(cluster.run_until(
+        [&] { return log.commit_seq() == Sequence(21) && slow.end().last == Sequence(21); },
+        milliseconds(500)));
+    log.trim(Sequence(21));
+    cluster[0].sim.env().scheduler.spawn("late_gap", [&](Fiber& fiber) {
+        const ByteVector frame = peer::encode(peer::LogGap{*cluster[0].office_epoch, LOG, before});
+        peer::PeerChannel& channel = *cluster[0].links->channel(NodeId(2), peer::Lane::BULK);
+        const ByteSpan payload = ByteSpan(frame).subspan(peer::PEER_HEAD_BYTES);
+        EXPECT_TRUE(cluster[0].replica->on_frame(fiber, channel, peer::Op::LOG_GAP, payload).ok());
+    });
+    cluster.world.run_for(milliseconds(300));
+    cluster.publish();
+    cluster.world.run_for(milliseconds(300));
+    // The leader takes the follower to be before its start, and so holds the new record back.
+    ASSERT_EQ(log.commit_seq(), Sequence(22));
+    ASSERT_EQ(slow.end().last, Sequence(21));
+    ASSERT_EQ(slow.flushed(), Sequence(20));
+    EXPECT_TRUE(cluster.run_until([&] { return slow.end().last == Sequence(22); }, seconds(5)));
+}
+
 // Node 2 returns with a backlog of ten seconds in LOG, and the leader dies.
 void fail_over_to_a_backlog(Cluster& cluster) {
     cluster.flow.fetch_bytes = 1'000;
@@ -664,11 +717,10 @@ TEST(Backlog, loses_nothing_if_the_new_leader_dies_too) {
         cluster.run_until([&] { return cluster[2].log().records.size() == 120; }, seconds(15)));
 }
 
-// No replica is corrupt, so nothing needs to be read before the log is served.
-TEST(Backlog, on_both_followers_takes_no_log_offline_when_the_leader_dies) {
-    Cluster cluster;
+// Node 0 leads, and both followers have postponed a hundred kilobytes of LOG.
+void postpone_on_both_followers(Cluster& cluster, std::uint64_t bytes_per_second) {
     cluster.flow.fetch_bytes = 1'000;
-    cluster.flow.catch_up_bytes_per_second = 10'000;
+    cluster.flow.catch_up_bytes_per_second = bytes_per_second;
     start_with_records(cluster);
     cluster[1].kill(false);
     cluster[2].kill(false);
@@ -683,10 +735,73 @@ TEST(Backlog, on_both_followers_takes_no_log_offline_when_the_leader_dies) {
     }
     cluster.world.run_for(milliseconds(500));
     ASSERT_EQ(cluster.leader(), &cluster[0]);
+}
+
+// No replica is corrupt, so nothing needs to be read before the log is served.
+TEST(Backlog, on_both_followers_takes_no_log_offline_when_the_leader_dies) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(postpone_on_both_followers(cluster, 10'000));
     cluster[0].kill(false);
     ASSERT_TRUE(cluster.run_until([&] { return cluster.leader() != nullptr; }, seconds(5)));
     EXPECT_EQ(cluster.lines.find("partition_offline"), std::string::npos) << cluster.lines;
     cluster.expect_all_kept(cluster.leader()->log());
+}
+
+TEST(Backlog, on_both_followers_makes_a_leader_with_broken_links_resign) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(postpone_on_both_followers(cluster, 2'000));
+    ReplicaNode& leader = *cluster[0].replica;
+    const auto have_postponed = [&] {
+        return std::ranges::all_of(leader.status().followers, &FollowerStatus::needs_repair);
+    };
+    ASSERT_TRUE(cluster.run_until(have_postponed, seconds(2)));
+    cluster.world.run_for(seconds(1));
+    for (const NodeId follower : {NodeId(1), NodeId(2)})
+        cluster[0].links->channel(follower, peer::Lane::BULK)->close();
+    cluster.world.run_for(BROKEN_LINK_WAIT / 2);
+    // It could commit any other log.
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    ASSERT_NE(leader.status().quorum_state, QuorumState::READ_ONLY);
+    ASSERT_TRUE(have_postponed());
+    EXPECT_TRUE(cluster.run_until(
+        [&] { return count_of(cluster.lines, "leader_links_unwell") > 0; }, BROKEN_LINK_WAIT))
+        << cluster.lines;
+}
+
+TEST(Backlog, that_the_leader_waits_for_is_fetched_into_the_reserve_of_a_full_disk) {
+    Cluster cluster;
+    ASSERT_NO_FATAL_FAILURE(postpone_on_both_followers(cluster, 10'000));
+    const MemoryLog& log = cluster[0].log();
+    ASSERT_LT(log.commit_seq(), Sequence(120));
+    for (const std::size_t i : {1u, 2u}) {
+        ASSERT_LT(cluster[i].log().records.size(), 100u);
+        cluster[i].replica->on_space_sampled({.spare_bytes = 0, .free_bytes = 32u << 20});
+    }
+    EXPECT_TRUE(cluster.run_until([&] { return log.commit_seq() == Sequence(120); }, seconds(60)));
+}
+
+TEST(Backlog, does_not_prolong_the_doubt_about_a_torn_tail) {
+    Cluster cluster;
+    cluster.flow.append_frame_bytes = cluster.flow.in_flight_bytes = 2'000;
+    start_with_records(cluster);
+    Cluster::Node& torn = cluster[2];
+    torn.kill(false);
+    ASSERT_TRUE(cluster.run_until(
+        [&] { return !cluster[0].replica->status().followers[1].is_installed; }, seconds(5)));
+    for (int i = 0; i < 100; ++i)
+        cluster[0].log().append(*cluster[0].office_epoch, std::string(1'000, 'x'));
+    // The backlog takes twenty seconds.
+    torn.log().set_flush_time(milliseconds(400));
+    torn.sim.restart();
+    torn.sim.env().scheduler.spawn("mark", [&](Fiber& fiber) {
+        auto store = PromiseStore::open(fiber, torn.sim.disk(), NodeId(2), 3);
+        EXPECT_TRUE((*store)->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}}).ok());
+        torn.start(3);
+    });
+    ASSERT_TRUE(cluster.run_until([&] { return torn.store != nullptr; }, seconds(1)));
+    ASSERT_FALSE(torn.store->marks().empty());
+    ASSERT_TRUE(cluster.run_until([&] { return torn.store->marks().empty(); }, seconds(60)));
+    EXPECT_LT(torn.log().flushed(), Sequence(70));
 }
 
 TEST(Readiness, fails_on_all_nodes_while_one_disk_is_full) {
@@ -834,6 +949,21 @@ TEST(SendWindow, is_freed_when_the_follower_refuses_the_log_that_fills_it) {
 TEST(SendWindow, is_freed_when_the_follower_has_lost_the_records_that_fill_it) {
     expect_waiting_record_sent_after(
         [](Cluster& cluster) { cluster[2].logs.logs.at(OTHER_LOG)->reopen(); });
+}
+
+TEST(ReadOnly, is_a_single_node_whose_disk_hangs) {
+    Cluster cluster(1);
+    start_with_records(cluster);
+    ReplicaNode& replica = *cluster[0].replica;
+    cluster[0].log().set_flush_time(seconds(10));
+    cluster.publish();
+    cluster.world.run_for(seconds(5));
+    ASSERT_EQ(cluster[0].log().commit_seq(), Sequence(20));
+    ASSERT_EQ(replica.status().quorum_state, QuorumState::HEALTHY);
+    replica.on_quorum_timeout(cluster[0].log());
+    EXPECT_EQ(replica.status().quorum_state, QuorumState::READ_ONLY);
+    EXPECT_TRUE(cluster.run_until(
+        [&] { return replica.status().quorum_state == QuorumState::HEALTHY; }, seconds(6)));
 }
 
 // Heartbeats pass and nothing commits. Each connection for records, from one node to another, is lost once and comes back.

@@ -1,5 +1,7 @@
 // A compacted topic shrinks on every running node and keeps its table, through two of these: a node that is away for several passes
 // and then leads, nearly full disks, a corrupt companion, a restore, and restarts while tombstones age. A long pass holds up nobody.
+#include "sim/acceptance/compaction.h"
+
 #include <fmt/format.h>
 
 #include <array>
@@ -35,6 +37,31 @@ class CompactedTableTest {
             &CompactedTableTest::lead_after_absence, &CompactedTableTest::fill_disks,
             &CompactedTableTest::corrupt_leaders_companion, &CompactedTableTest::restore,
             &CompactedTableTest::restart_while_tombstones_age};
+        MORTAR_TRY(create_table());
+        for (int i = 0; i < 2; ++i)
+            MORTAR_TRY((this->*CASES.at(rng_.below(CASES.size())))());
+        if (rng_.one_in(3)) return lose_companion();
+        return rng_.one_in(2) ? share_slow_links() : Result<void>();
+    }
+
+    // The first node takes so long to stop that the other two compact without it.
+    Result<void> lose_companion_after_a_late_pass() {
+        MORTAR_TRY(create_table());
+        MORTAR_TRY(set_lag(3'000));
+        MORTAR_TRY(overwrite());
+        const std::uint64_t pass = compaction().of(0).pass;
+        cluster_.brokers().front()->node().disk().faults().slow_files = {
+            .prefix = "journal/manifest", .stalled_until = cluster_.world().now() + seconds(10)};
+        MORTAR_TRY(restart_cleanly());
+        MORTAR_TRY(
+            cluster_.expect(compaction().of(0).pass > pass, "a pass runs during the restart"));
+        return corrupt_every_companion();
+    }
+
+  private:
+    static constexpr const char* DOOMED_KEY = "doomed";
+
+    Result<void> create_table() {
         MORTAR_TRY(call([this](Fiber& fiber) { return table_.create(fiber); }));
         // The limit does not apply to `compact` alone. With this ratio, only the lag and tombstones start further passes.
         MORTAR_TRY(configure({{"cleanup.policy", "compact"},
@@ -43,15 +70,8 @@ class CompactedTableTest {
                               {"delete.retention.ms", "500"},
                               {"max.compaction.lag.ms", "1000"}}));
         MORTAR_TRY(overwrite());
-        MORTAR_TRY(expect_shrinking("on a healthy cluster"));
-        for (int i = 0; i < 2; ++i)
-            MORTAR_TRY((this->*CASES.at(rng_.below(CASES.size())))());
-        if (rng_.one_in(3)) return lose_companion();
-        return rng_.one_in(2) ? share_slow_links() : Result<void>();
+        return expect_shrinking("on a healthy cluster");
     }
-
-  private:
-    static constexpr const char* DOOMED_KEY = "doomed";
 
     // The node keeps a value whose tombstone comes and goes without it.
     Result<void> lead_after_absence() {
@@ -104,6 +124,10 @@ class CompactedTableTest {
 
     Result<void> lose_companion() {
         MORTAR_TRY(restart_cleanly());
+        return corrupt_every_companion();
+    }
+
+    Result<void> corrupt_every_companion() {
         for (const auto& broker : cluster_.brokers())
             MORTAR_TRY(corrupt_companion(*broker));
         return call([this](Fiber& fiber) {
@@ -335,6 +359,15 @@ class CompactedTableTest {
 
 Result<void> accept_compaction(Site& site) {
     return std::make_unique<CompactedTableTest>(site)->run();
+}
+
+Result<void> compact_during_a_clean_restart(Site& site) {
+    for (const auto& broker : site.cluster().brokers()) {
+        // The chunks that a node fetches then stay in its journal.
+        broker->configure = [](BrokerOptions& options) { options.journal = {}; };
+    }
+    MORTAR_TRY(site.restart_all());
+    return std::make_unique<CompactedTableTest>(site)->lose_companion_after_a_late_pass();
 }
 
 }  // namespace mortar::sim

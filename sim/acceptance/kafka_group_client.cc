@@ -75,16 +75,44 @@ Result<kafka_wire::OffsetFetch::Committed> KafkaGroupClient::committed(const std
 }
 
 Result<kafka_wire::JoinGroup::Response> KafkaGroupClient::join(const std::string& group,
-                                                               std::vector<std::string> topics) {
+                                                               std::vector<std::string> topics,
+                                                               Duration session_timeout) {
     kafka_wire::JoinGroup request{
         .member = {group},
-        .session_timeout_ms = 600'000,
+        .session_timeout_ms = static_cast<std::int32_t>(session_timeout.to_ms()),
         .rebalance_timeout_ms = 600'000,
         .protocols = {{"range", kafka_wire::encode(kafka_wire::Subscription{std::move(topics)})}}};
     kafka_wire::JoinGroup::Response response = MORTAR_TRY(call(request));
     if (response.error != kafka_wire::MEMBER_ID_REQUIRED) return response;
     request.member.member_id = response.member_id;
     return call(request);
+}
+
+Result<void> KafkaGroupClient::sync(const kafka_wire::Membership& member,
+                                    const std::string& topic) {
+    const kafka_wire::SyncGroup request{
+        member,
+        {{member.member_id, kafka_wire::encode(kafka_wire::Assignment{{{topic, {0}}}})}},
+        "consumer",
+        "range"};
+    const std::int16_t error = MORTAR_TRY(call(request)).head.error;
+    return cluster_.expect(error == kafka_wire::NO_ERROR,
+                           fmt::format("a member syncs, but gets Kafka error {}", error));
+}
+
+Result<void> KafkaGroupClient::leave(const kafka_wire::Membership& member) {
+    const auto left = MORTAR_TRY(call(kafka_wire::LeaveGroup{member.group, {{member.member_id}}}));
+    return cluster_.expect(
+        left.head.error == kafka_wire::NO_ERROR && left.members.at(0).error == kafka_wire::NO_ERROR,
+        "a member leaves its group");
+}
+
+Result<std::size_t> KafkaGroupClient::member_count(const std::string& group) {
+    const auto described = MORTAR_TRY(call(kafka_wire::DescribeGroups{{group}})).groups.at(0);
+    MORTAR_TRY(cluster_.expect(
+        described.error == kafka_wire::NO_ERROR,
+        fmt::format("{} is described, but gets Kafka error {}", group, described.error)));
+    return described.members.size();
 }
 
 }  // namespace mortar::sim

@@ -27,7 +27,12 @@ class KafkaGroupClient {
 
     // As a new member.
     Result<kafka_wire::JoinGroup::Response> join(const std::string& group,
-                                                 std::vector<std::string> topics);
+                                                 std::vector<std::string> topics,
+                                                 Duration session_timeout = seconds(600));
+    // As the leader of a group without other members. It takes partition 0.
+    Result<void> sync(const kafka_wire::Membership& member, const std::string& topic);
+    Result<void> leave(const kafka_wire::Membership& member);
+    Result<std::size_t> member_count(const std::string& group);
 
   private:
     template <class Request>

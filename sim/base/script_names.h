@@ -75,6 +75,11 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "restart-after-many-deletions",
                                                 "vote-with-an-excluded-replica",
                                                 "truncate-an-addition-of-partitions",
-                                                "fail-a-recovery-before-the-conversion"};
+                                                "fail-a-recovery-before-the-conversion",
+                                                "join-beside-a-dead-kafka-member",
+                                                "lose-power-after-the-last-kafka-member-left",
+                                                "lose-the-newest-metadata-files",
+                                                "fill-a-disk-before-a-journal-round",
+                                                "compact-during-a-clean-restart"};
 
 }  // namespace mortar::sim

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/fiber/concurrently.h"
 #include "sim/acceptance/test_client.h"
@@ -9,6 +10,7 @@
 #include "sim/checkers/turn_checker.h"
 #include "sim/regression/regression.h"
 #include "sim/regression/steps.h"
+#include "sim/regression/watches.h"
 
 namespace mortar::sim {
 namespace {
@@ -55,15 +57,31 @@ Result<void> fetch_large_messages_of_many_logs(Site& site) {
     constexpr std::uint16_t PARTITION_COUNT = 16;
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(site, with_default_sizes));
+    BrokerNode& behind = *started.follower;
     TestClient client(cluster);
     const PartitionKey log = MORTAR_TRY(client.create_topic("large", PARTITION_COUNT));
-    cluster.kill(*started.follower);
+    cluster.kill(behind);
     for (std::uint16_t i = 0; i < PARTITION_COUNT; ++i)
         MORTAR_TRY(client.publish(sibling(log, i), 1, 5u << 20));
     cluster.kill(*started.leader);
-    narrow_links_to(cluster, *started.follower, 800);
-    cluster.start(*started.follower);
-    MORTAR_TRY(cluster.await_leader(seconds(150)));
+    narrow_links_to(cluster, behind, 800);
+    std::set<PartitionKey> requested;
+    const SentPeerFrames sent(behind, [&](const PeerFrameSent& frame) {
+        if (frame.op == peer::Op::FETCH && frame.as<peer::Fetch>().log.topic_id == log.topic_id)
+            requested.insert(frame.as<peer::Fetch>().log);
+    });
+    cluster.start(behind);
+    // No election waits for these logs.
+    MORTAR_TRY(cluster.await_leader(HEALED_SERVICE_WITHIN));
+    MORTAR_TRY(cluster.await("the follower asks for all logs before one can have arrived",
+                             seconds(5), [&] { return requested.size() == PARTITION_COUNT; }));
+    // They take 105 s. If this node has stood and given way, the responses to abandoned requests take longer than that.
+    MORTAR_TRY(cluster.await("the follower has all large messages", seconds(400), [&] {
+        const std::optional<TopicStatus> topic = behind.broker()->topic("large");
+        return topic && std::ranges::all_of(topic->partitions, [](const auto& partition) {
+                   return partition.last_seq == Sequence(1);
+               });
+    }));
     return site.expect_acknowledged();
 }
 
@@ -116,17 +134,29 @@ Result<void> fetch_a_large_start_file_between_trims(Site& site) {
     MORTAR_TRY(cluster.await("the start file is sent in parts", HEALED_SERVICE_WITHIN, [&] {
         return !started.leader->cached_image().read(path, SNAPSHOT_PART_BYTES_MAX, 1).empty();
     }));
-    narrow_links_to(cluster, *started.follower, 250);
-    cluster.start(*started.follower);
-    const auto has_start = [&] {
-        return read_start_file(started.follower->cached_image(), path).sequence > 0;
+    const auto start_of = [&path](BrokerNode& broker) {
+        return read_start_file(broker.cached_image(), path).sequence;
     };
-    for (int round = 0; round < 30 && !has_start(); ++round) {
-        MORTAR_TRY(client.publish(started.log, 2, 40'000));
-        MORTAR_TRY(client.purge(SCRIPT_TOPIC));
-        cluster.wait(seconds(1));
-    }
-    return cluster.expect(has_start(), "a follower fetches a start file while the log is trimmed");
+    const std::uint64_t offered = start_of(*started.leader);
+    narrow_links_to(cluster, *started.follower, 125);
+    std::size_t part_count = 0;
+    const SentPeerFrames sent(*started.follower, [&](const PeerFrameSent& frame) {
+        if (frame.op == peer::Op::SNAPSHOT && frame.as<peer::Snapshot>().start_of == started.log)
+            ++part_count;
+    });
+    cluster.start(*started.follower);
+    MORTAR_TRY(cluster.await("the follower asks for the first part", HEALED_SERVICE_WITHIN,
+                             [&] { return part_count == 1; }));
+    // The trim of a log below a megabyte would wait for the follower.
+    MORTAR_TRY(client.publish(started.log, 100, 40'000));
+    MORTAR_TRY(client.purge(SCRIPT_TOPIC));
+    MORTAR_TRY(cluster.await("the leader trims the log again", HEALED_SERVICE_WITHIN,
+                             [&] { return start_of(*started.leader) > offered; }));
+    MORTAR_TRY(cluster.expect(part_count == 1, "the trim comes between two parts"));
+    MORTAR_TRY(cluster.await("the follower has a start file", seconds(150),
+                             [&] { return start_of(*started.follower) > 0; }));
+    return cluster.expect(start_of(*started.follower) == offered,
+                          "a trim does not restart the transfer of a start file");
 }
 
 Result<void> fail_over_with_many_cursors(Site& site) {

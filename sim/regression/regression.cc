@@ -3,6 +3,7 @@
 #include <array>
 
 #include "sim/acceptance/acceptance.h"
+#include "sim/acceptance/compaction.h"
 #include "sim/base/script_names.h"
 
 namespace mortar::sim {
@@ -40,6 +41,11 @@ constexpr std::array REGRESSION_SCRIPTS = {
     vote_with_an_excluded_replica,
     truncate_an_addition_of_partitions,
     fail_a_recovery_before_the_conversion,
+    join_beside_a_dead_kafka_member,
+    lose_power_after_the_last_kafka_member_left,
+    lose_the_newest_metadata_files,
+    fill_a_disk_before_a_journal_round,
+    compact_during_a_clean_restart,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 

@@ -45,4 +45,11 @@ Result<void> give_way_on_a_slow_link(Site& site);
 Result<void> fail_over_after_many_deletions(Site& site);
 Result<void> restart_after_many_deletions(Site& site);
 
+Result<void> join_beside_a_dead_kafka_member(Site& site);
+Result<void> lose_power_after_the_last_kafka_member_left(Site& site);
+
+Result<void> lose_the_newest_metadata_files(Site& site);
+
+Result<void> fill_a_disk_before_a_journal_round(Site& site);
+
 }  // namespace mortar::sim

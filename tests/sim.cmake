@@ -1,4 +1,4 @@
-# The simulator as a test: frozen seeds, fresh ones, crash points. Long sweeps are in tools/nightly.
+# The simulator as a test: regressions, fresh seeds, crash points. Long sweeps are in tools/nightly.
 file(GLOB FROZEN_SEEDS CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/seeds/*.seed)
 # In parts, because with sanitizers they take over half an hour of one core.
 set(FROZEN_PART_COUNT 4)

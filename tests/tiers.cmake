@@ -32,7 +32,7 @@ add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mort
 # These start before the short unit tests, so that a run does not end with one long test on one core.
 set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)
 set_property(TEST ${FROZEN_SEED_TESTS} PROPERTY COST 200)
-# These mostly wait, so they run beside the frozen seeds, which keep the cores busy.
+# These mostly wait, so they run beside the regressions, which keep the cores busy.
 set(WAITING_TESTS ${REGISTERED_TESTS})
 list(FILTER WAITING_TESTS INCLUDE REGEX "^process[.](upgrade|retention_holds|slow_handler|cpp_scenarios)$")
 set_property(TEST ${WAITING_TESTS} PROPERTY COST 300)

@@ -1,5 +1,5 @@
-// Regression scripts: each takes a new cluster step by step to a bug that random faults reach too rarely for a frozen seed to
-// find it again after a change of timing. A file in seeds/ selects each script and names the mutant that must fail it.
+// Regression scripts: each takes a new cluster step by step to a bug that was fixed, whatever the timing of the
+// code has become. A file in seeds/ selects each script and names the mutant that must fail it.
 #pragma once
 
 #include "sim/drill/site.h"

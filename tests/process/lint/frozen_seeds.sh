@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Each frozen seed lists its faults and says what shows that it reaches its bug. tools/mutants checks that it does.
+# Each file in seeds/ lists its faults and says what shows that it reaches its bug. tools/mutants checks that it does.
 # usage: frozen_seeds.sh SOURCE_TREE [FILE]...
 set -uo pipefail
 cd "${1:?usage: frozen_seeds.sh SOURCE_TREE [FILE]...}" || exit 2

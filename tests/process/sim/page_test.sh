@@ -65,6 +65,12 @@ open late.html
 shows "an early cause"
 shows 'data-cause="true"'
 
+# A long name has room beside its lane.
+sed 's/"producer0"/"a-producer-with-a-long-name"/g' run.html >named.html
+echo '<script>layOut(); ctx.font = FONT; document.body.dataset.fits = gutter > ctx.measureText(lanes.find((lane) => lane.name.length > 20).name).width</script>' >>named.html
+open named.html
+shows 'data-fits="true"'
+
 # Everything that can be pressed is pressed, as people do it.
 cat >press.txt <<'TXT'
 <script>

@@ -38,12 +38,17 @@ set(UNIT_LIBRARIES_nemesis mortar_nemesis)
 set(UNIT_LIBRARIES_sim mortar_sim)
 set(UNIT_LIBRARIES_tools mortar_realsim)
 
+# A rewritten copy of the tree names the original, so that the compiler cache has its tests.
+if(NOT DEFINED MORTAR_SOURCE_DIR)
+  set(MORTAR_SOURCE_DIR ${CMAKE_SOURCE_DIR})
+endif()
+
 add_executable(unit_tests)
 foreach(part ${UNIT_PARTS})
   add_library(tests_${part} OBJECT ${UNIT_SOURCES_${part}})
   target_link_libraries(tests_${part} PUBLIC
     ${UNIT_LIBRARIES_${part}} mortar_io_sim rapidcheck rapidcheck_gtest GTest::gtest GTest::gtest_main)
-  target_compile_definitions(tests_${part} PRIVATE MORTAR_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
+  target_compile_definitions(tests_${part} PRIVATE MORTAR_SOURCE_DIR="${MORTAR_SOURCE_DIR}")
   mortar_test_program(tests_${part})
   target_link_libraries(unit_tests PRIVATE tests_${part})
   add_executable(unit_${part} EXCLUDE_FROM_ALL)

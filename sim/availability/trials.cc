@@ -86,6 +86,7 @@ class AvailabilityTrial {
         const Traffic& bulk = *MORTAR_TRY(watched_.add_traffic(
             {"bulk", draw_protocol(), draw_protocol(), milliseconds(40), TRIAL_LARGE_VALUE_BYTES}));
         MORTAR_TRY(watch_between(0, 1'000));
+        if (rng_.one_in(3)) MORTAR_TRY(congest_all_links(bulk));
         BrokerNode& victim = *MORTAR_TRY(draw_victim());
         const std::int64_t divisor = rng_.one_in(2) ? rng_.between(4, 8) : rng_.between(20, 60);
         const PathFault slow{
@@ -99,6 +100,21 @@ class AvailabilityTrial {
         }
         // Waits grow more slowly than after a total failure.
         return watched_.watch(seconds(2));
+    }
+
+    // No other leader would do better. What the brokers measure meanwhile must not decide about a later fault.
+    Result<void> congest_all_links(const Traffic& bulk) {
+        constexpr Duration CALM_TIME = seconds(10);
+        const PathFault slow{.latency = {}, .bytes_per_ms = bulk.bytes_per_second() / 1000 / 3};
+        BrokerNode& first = *MORTAR_TRY(leader());
+        BrokerNode& second = cluster_.draw_other(first);
+        watched_.break_peer_links(first, Direction::BOTH, slow);
+        watched_.break_link(second, cluster_.third(first, second), Direction::BOTH, slow);
+        MORTAR_TRY(watched_.watch(seconds(4)));
+        MORTAR_TRY(cluster_.expect(cluster_.leader() == &first,
+                                   "a leader stays while all links are equally slow"));
+        watched_.heal_links();
+        return watched_.watch(CALM_TIME);
     }
 
     Result<void> spoil_disk() {
@@ -137,9 +153,22 @@ class AvailabilityTrial {
     }
 
     Result<void> kill_leader_during_catch_up() {
-        MORTAR_TRY(begin_catch_up());
+        BrokerNode& behind = *MORTAR_TRY(begin_catch_up());
+        if (rng_.one_in(2)) MORTAR_TRY(interrupt_installation(behind));
         watched_.kill(*MORTAR_TRY(leader()));
         return {};
+    }
+
+    // The follower loses its connections while a new leader installs it, and the other two brokers go on.
+    Result<void> interrupt_installation(BrokerNode& follower) {
+        BrokerNode& first = *MORTAR_TRY(leader());
+        watched_.kill(first);
+        cluster_.start(first);
+        MORTAR_TRY(leader());
+        MORTAR_TRY(watch_between(0, 250));
+        cluster_.reset_connections(follower);
+        // The pauses after two faults must not add up.
+        return watched_.watch(PAUSE_MAX);
     }
 
     Result<void> strike_during_catch_up() {

@@ -72,7 +72,7 @@ class Builder:
         self.lock = threading.Lock()
         cache = ROOT / "build/CMakeCache.txt"
         has_werror = cache.is_file() and "MORTAR_WERROR:BOOL=ON" in cache.read_text()
-        check_build("cmake", "-S", tree, "--preset", "release", f"-DMORTAR_WERROR={'ON' if has_werror else 'OFF'}")
+        check_build("cmake", "-S", tree, "--preset", "release", f"-DMORTAR_WERROR={'ON' if has_werror else 'OFF'}", f"-DMORTAR_SOURCE_DIR={ROOT}")
 
     def program(self, name: str) -> pathlib.Path:
         """Builds it when it is first asked for."""

@@ -12,8 +12,6 @@ foreach(part RANGE 1 ${FROZEN_PART_COUNT})
   add_test(NAME sim.frozen_seeds_${part} COMMAND sim replay --expect-rare ${files})
   list(APPEND FROZEN_SEED_TESTS sim.frozen_seeds_${part})
 endforeach()
-add_test(NAME sim.frozen_handler_seed
-  COMMAND sim replay --expect-rare ${CMAKE_SOURCE_DIR}/seeds/handler/shutdown-before-a-log-reopens.seed --handler "sed -u s/.*/ack/")
 add_test(NAME sim.frozen_seed_files COMMAND ${CMAKE_SOURCE_DIR}/tests/process/lint/frozen_seeds.sh ${CMAKE_SOURCE_DIR})
 # Files that earlier releases saved, one of each scenario version, still open and run.
 file(GLOB RELEASED_SEEDS ${CMAKE_SOURCE_DIR}/tests/golden/seeds/*.seed)

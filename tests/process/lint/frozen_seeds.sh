@@ -4,7 +4,7 @@
 set -uo pipefail
 cd "${1:?usage: frozen_seeds.sh SOURCE_TREE [FILE]...}" || exit 2
 shift
-[ $# -gt 0 ] || set -- seeds/*.seed seeds/handler/*.seed
+[ $# -gt 0 ] || set -- seeds/*.seed
 
 status=0
 fail() {

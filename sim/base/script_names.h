@@ -80,6 +80,9 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "lose-power-after-the-last-kafka-member-left",
                                                 "lose-the-newest-metadata-files",
                                                 "fill-a-disk-before-a-journal-round",
-                                                "compact-during-a-clean-restart"};
+                                                "compact-during-a-clean-restart",
+                                                "fail-to-sync-the-rename-of-a-repair",
+                                                "hand-over-while-a-backup-is-idle",
+                                                "let-the-old-leader-decide-a-split-vote"};
 
 }  // namespace mortar::sim

@@ -106,6 +106,40 @@ Result<void> fail_a_recovery_before_the_conversion(Site& site) {
                          [&] { return site.holds_acknowledged(follower); });
 }
 
+// The page cache shows the repaired segment, but a power loss would bring the corrupt one back.
+Result<void> fail_to_sync_the_rename_of_a_repair(Site& site) {
+    DrillCluster& cluster = site.cluster();
+    const StartedCluster started = MORTAR_TRY(start_for_script(
+        site, [](BrokerOptions& options) { options.care.scrub_pause = seconds(2); }));
+    BrokerNode& follower = *started.follower;
+    MORTAR_TRY(cluster.publish(SCRIPT_TOPIC, 128u << 10));
+    MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(site.stop(follower));
+    SimDisk& disk = follower.node().disk();
+    const std::string first = log_files(disk, started.directory, ".seg").at(0);
+    disk.flip_bit(first, PAGE_BYTES + 40, 0);
+    const auto is_renamed = [&disk, first] {
+        return disk.cached_read(first) != disk.durable_read(first);
+    };
+    disk.faults().fails = [is_renamed,
+                           directory = started.directory](const DiskOperation& operation) {
+        return operation.op == DiskOp::SYNC_FOLDER && operation.path == directory && is_renamed();
+    };
+    cluster.start(follower);
+    MORTAR_TRY(
+        cluster.await("a repair renames its segment", DrillCluster::CALL_PATIENCE, is_renamed));
+    MORTAR_TRY(site.publish(SCRIPT_TOPIC));
+    cluster.wait(REOPENED_WITHIN);
+    const ReplicaStatus status = MORTAR_TRY(cluster.await_leader({}))->broker()->replica_status();
+    const auto lags = [](const FollowerStatus& each) { return each.lag_records > 0; };
+    MORTAR_TRY(cluster.expect(is_renamed() && std::ranges::any_of(status.followers, lags),
+                              "a replica confirms nothing until its repair is durable"));
+    disk.faults() = {};
+    MORTAR_TRY(cluster.await_healthy());
+    return cluster.expect(site.holds_acknowledged(follower),
+                          "the repair is durable once the directory can be synced");
+}
+
 Result<void> fail_metadata_with_a_corrupt_end(Site& site) {
     DrillCluster& cluster = site.cluster();
     const StartedCluster started = MORTAR_TRY(start_for_script(

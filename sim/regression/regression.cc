@@ -46,6 +46,9 @@ constexpr std::array REGRESSION_SCRIPTS = {
     lose_the_newest_metadata_files,
     fill_a_disk_before_a_journal_round,
     compact_during_a_clean_restart,
+    fail_to_sync_the_rename_of_a_repair,
+    hand_over_while_a_backup_is_idle,
+    let_the_old_leader_decide_a_split_vote,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 

@@ -17,6 +17,7 @@ Result<void> fail_a_partly_trimmed_log(Site& site);
 Result<void> fail_to_open_a_consumed_log(Site& site);
 Result<void> fail_to_install_a_newer_snapshot(Site& site);
 Result<void> fail_a_recovery_before_the_conversion(Site& site);
+Result<void> fail_to_sync_the_rename_of_a_repair(Site& site);
 Result<void> corrupt_the_creation_of_a_log(Site& site);
 
 Result<void> restart_with_a_corrupt_start_file(Site& site);
@@ -51,5 +52,8 @@ Result<void> lose_power_after_the_last_kafka_member_left(Site& site);
 Result<void> lose_the_newest_metadata_files(Site& site);
 
 Result<void> fill_a_disk_before_a_journal_round(Site& site);
+
+Result<void> hand_over_while_a_backup_is_idle(Site& site);
+Result<void> let_the_old_leader_decide_a_split_vote(Site& site);
 
 }  // namespace mortar::sim

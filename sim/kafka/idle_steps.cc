@@ -1,6 +1,7 @@
 // Groups that nobody uses for minutes.
 #include <algorithm>
 
+#include "sim/acceptance/test_client.h"
 #include "sim/kafka/steps.h"
 
 namespace mortar::sim::kafka_wire {
@@ -8,22 +9,34 @@ namespace mortar::sim::kafka_wire {
 namespace {
 
 // It stays without heartbeats.
-LeaveGroup add_lasting_member(Trial& trial, const std::string& name) {
+LeaveGroup add_lasting_member(Trial& trial, const std::string& name,
+                              const std::string& protocol_type) {
     ClassicGroup& group = trial.model.find_or_add_group(name).classic;
     const JoinGroup join{{name, -1, "", "lasting"},
                          1'800'000,
                          1'000,
-                         "consumer",
+                         protocol_type,
                          {{"range", encode(Subscription{{"b"}})}}};
     const MonoTime sent_at = trial.now();
     const auto joined = trial.talk.call(trial.direct(JoinGroup::API), join);
     group.join(join, {1, JoinGroup::API.version_max, sent_at, 0, joined.member_id});
     if (group.phase() == ClassicGroup::Phase::JOINING) group.reach_deadline();
-    const SyncGroup sync{{name, joined.generation, joined.member_id}, {}, "consumer", "range"};
+    const SyncGroup sync{{name, joined.generation, joined.member_id}, {}, protocol_type, "range"};
     trial.talk.call(trial.direct(SyncGroup::API), sync);
     group.sync(sync, {1, SyncGroup::API.version_max, trial.now()});
     trial.model.outbox = {};
     return {name, {{joined.member_id}}};
+}
+
+// It gets an id and never comes back, so the next rebalance waits for it.
+void invite_worker(Trial& trial, const std::string& name) {
+    const JoinGroup join{{name}, 60'000, 1'000, "connect", {{"range"}}};
+    const MonoTime sent_at = trial.now();
+    const auto invited = trial.talk.call(trial.direct(JoinGroup::API), join);
+    trial.talk.expect(invited.error == MEMBER_ID_REQUIRED, "a new member is given an id first");
+    trial.model.groups.at(name).classic.join(
+        join, {1, JoinGroup::API.version_max, sent_at, 0, invited.member_id});
+    trial.model.outbox = {};
 }
 
 }  // namespace
@@ -59,7 +72,7 @@ void let_groups_expire(Trial& trial) {
     commit("g2");
     const MonoTime h_used_at = commit("h");
     pass_time(trial, seconds(trial.number(15, 25)));
-    const LeaveGroup leave = add_lasting_member(trial, "g2");
+    const LeaveGroup leave = add_lasting_member(trial, "g2", "consumer");
     const MonoTime g1_used_at = commit("g1");
     restart_cluster(trial);
     expect_expiry("h", h_used_at);
@@ -68,6 +81,29 @@ void let_groups_expire(Trial& trial) {
     const MonoTime g2_used_at = trial.now();
     if (trial.rng.one_in(2)) restart_cluster(trial);
     expect_expiry("g2", g2_used_at);
+}
+
+// A group of workers has no topics, so another token's access to it depends on its members.
+void ask_about_idle_workers(Trial& trial) {
+    constexpr std::size_t OUTSIDER = 1;
+    const Permissions rights{.consume = {"b"}};
+    const Result<std::string> secret = TestClient(trial.cluster).create_token("outsider", rights);
+    if (!secret.ok()) return trial.talk.expect(false, "a token is created");
+    trial.talk.add_token(*secret, "consume b");
+    trial.model.tokens[OUTSIDER] = rights;
+
+    const LeaveGroup leave = add_lasting_member(trial, "g1", "connect");
+    restart_cluster(trial);
+    trial.talk.expect(
+        trial.model.worker_group_error(OUTSIDER, Need::SEE, "g1") == COORDINATOR_NOT_AVAILABLE,
+        "the new leader has not identified the worker");
+    read_offsets_as(trial, OUTSIDER);
+    describe_lag(trial, OUTSIDER, "g1");
+
+    invite_worker(trial, "g1");
+    leave_group(trial, trial.direct(LeaveGroup::API), leave);
+    trial.talk.expect(trial.model.has_workers("g1"), "the group rebalances without members");
+    describe_lag(trial, OUTSIDER, "g1");
 }
 
 }  // namespace mortar::sim::kafka_wire

@@ -167,7 +167,10 @@ void run_trial(Trial& trial, Site& site, Focus focus) {
     create_missing_topics(trial);
     // The first commit creates the offsets topic, which takes longer than DEADLINE_MARGIN.
     commit_offsets(trial, trial.direct(OffsetCommit::API), {{"h"}, {{"b", {{0, 0}}}}});
-    if (focus == Focus::EXPIRY) return let_groups_expire(trial);
+    if (focus == Focus::EXPIRY) {
+        let_groups_expire(trial);
+        return ask_about_idle_workers(trial);
+    }
     if (focus == Focus::TRANSACTIONS) return run_transaction_trial(trial, site);
     add_tokens(trial);
     if (focus == Focus::RIGHTS) {

@@ -68,22 +68,6 @@ void expect_modern_report(Trial& trial, const ConsumerGroupDescribe::Group& grou
                           fmt::format("{} times {} in {}", count, text, json));
 }
 
-void describe_lag(Trial& trial, std::size_t token, const std::string& name) {
-    const NullableString json =
-        ask_directory(trial, token, {wire::GroupAction::DESCRIBE, GroupKind::KAFKA, name},
-                      directory_error(trial.model, token, Need::SEE, name));
-    if (!json) return;
-    if (const ModernGroup* group = trial.model.find_modern(name))
-        expect_modern_report(trial, group->describe(name), *json);
-    for (const auto& [partition, committed] : trial.model.groups.at(name).offsets) {
-        const ModelPartition& log = trial.model.partition(partition);
-        const std::string entry =
-            fmt::format(R"("offset":{},"end_offset":{},"lag":{},)", committed.offset, log.end(),
-                        log.end() - std::clamp(committed.offset, log.start, log.end()));
-        trial.talk.expect(json->find(entry) != std::string::npos, entry + " in " + *json);
-    }
-}
-
 void move_group(Trial& trial, std::size_t token, const std::string& name) {
     ModelGroup* group = trial.model.find_group(name);
     if (group == nullptr || group->offsets.empty()) return;
@@ -108,6 +92,22 @@ void remove_group(Trial& trial, std::size_t token, const std::string& name) {
 }
 
 }  // namespace
+
+void describe_lag(Trial& trial, std::size_t token, const std::string& name) {
+    const NullableString json =
+        ask_directory(trial, token, {wire::GroupAction::DESCRIBE, GroupKind::KAFKA, name},
+                      directory_error(trial.model, token, Need::SEE, name));
+    if (!json) return;
+    if (const ModernGroup* group = trial.model.find_modern(name))
+        expect_modern_report(trial, group->describe(name), *json);
+    for (const auto& [partition, committed] : trial.model.groups.at(name).offsets) {
+        const ModelPartition& log = trial.model.partition(partition);
+        const std::string entry =
+            fmt::format(R"("offset":{},"end_offset":{},"lag":{},)", committed.offset, log.end(),
+                        log.end() - std::clamp(committed.offset, log.start, log.end()));
+        trial.talk.expect(json->find(entry) != std::string::npos, entry + " in " + *json);
+    }
+}
 
 void step_operate_on_group(Trial& trial) {
     const std::size_t token = trial.any_of(trial.model.tokens).first;

@@ -175,10 +175,14 @@ void step_fetch_offsets(Trial& trial) {
 }
 
 void read_back_offsets(Trial& trial) {
+    read_offsets_as(trial, 0);
+}
+
+void read_offsets_as(Trial& trial, std::size_t token) {
     OffsetFetch request;
     for (const char* group : TRIAL_GROUPS)
         request.groups.push_back({group});
-    fetch_offsets(trial, trial.direct(OffsetFetch::API), request);
+    fetch_offsets(trial, {token, trial.leader, OffsetFetch::API.version_max}, request);
 }
 
 void step_delete_offsets(Trial& trial) {

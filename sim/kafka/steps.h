@@ -59,6 +59,7 @@ void step_commit(Trial& trial);
 void step_fetch_offsets(Trial& trial);
 void step_delete_offsets(Trial& trial);
 void read_back_offsets(Trial& trial);
+void read_offsets_as(Trial& trial, std::size_t token);
 void commit_offsets(Trial& trial, Route route, const OffsetCommit& request);
 
 // topic_steps.cc
@@ -138,10 +139,13 @@ void run_rights_trial(Trial& trial);
 // native_steps.cc
 void step_purge(Trial& trial);
 void step_operate_on_group(Trial& trial);
+void describe_lag(Trial& trial, std::size_t token, const std::string& name);
 void share_a_topic_with_native_clients(Trial& trial);
 
 // idle_steps.cc
 void leave_groups_idle(Trial& trial);
 void let_groups_expire(Trial& trial);
+// Needs a trial without groups or added tokens.
+void ask_about_idle_workers(Trial& trial);
 
 }  // namespace mortar::sim::kafka_wire

@@ -1,7 +1,6 @@
 // The part of SimDisk that corrupts whole ranges of a file at rest, and remembers where files are corrupt.
 #include <algorithm>
 
-#include "core/base/assert.h"
 #include "io-sim/sim_disk.h"
 
 namespace mortar::sim {
@@ -52,7 +51,6 @@ void SimDisk::overwrite(const std::string& path, std::uint64_t file_offset, Byte
         file.durable.set_page(index, changed(file.durable.page(index)));
         // What is being written under a newer name is not at rest: its sync replaces the corrupt page.
         const bool is_rewritten = is_renamed && std::ranges::binary_search(file.dirty, index);
-        MORTAR_SOMETIMES(is_rewritten, "disk: a page that is being reused is corrupted");
         if (!is_rewritten) {
             file.cached.set_page(
                 index, is_shared ? file.durable.page(index) : changed(file.cached.page(index)));

@@ -79,11 +79,8 @@ class DeliveryOrder : public Checker {
                 where.group_id < group_ids_[where.group])
                 continue;
             // As often as the group's limit, and it is a dead letter that no client has seen.
-            for (const std::uint64_t sequence : to_nobody_[where]) {
-                MORTAR_SOMETIMES(unsent.contains(sequence),
-                                 "checker: a message was sent only to dead clients");
+            for (const std::uint64_t sequence : to_nobody_[where])
                 unsent.erase(sequence);
-            }
             std::erase_if(unsent, [this, log = where.key](const auto& each) {
                 return world_.is_gap(log, each.first);
             });

@@ -140,8 +140,6 @@ void LibraryChecker::on_consumer_request(ConnId conn, const ConsumerRequest& req
         // The application may acknowledge one delivery and refuse the next before the batch is sent.
         const bool acks_older = request.kind == ACK && unsent->second.reason &&
                                 request.delivery_id < unsent->second.delivery_id;
-        MORTAR_SOMETIMES(acks_older,
-                         "checker: an ACK names an earlier delivery of a refused message");
         if (is_older || acks_older) continue;
         if (!ending_.contains(conn)) {
             judge_sent(app, position, unsent->second);

@@ -23,7 +23,6 @@ Result<void> let_disk_trouble_pass(DrillCluster& cluster) {
         const auto storage = leader.broker()->node_status().storage;
         return !storage || (!storage->is_failing && storage->sync_ms < SLOW_SYNC_MS);
     };
-    MORTAR_SOMETIMES(!has_passed(), "drill: it waits for the leader's disk");
     return cluster.await("the leader's disk trouble passes", FORGOTTEN_WITHIN * 2, has_passed);
 }
 

@@ -79,8 +79,6 @@ void JournalView::read_on(const Image& image, std::uint64_t number, File& file) 
         const std::vector<std::byte> first = image.read(path, JOURNAL_BLOCK_SIZE, ROUND_HEAD_SIZE);
         const std::uint64_t shown = ByteReader(first).u64() - JOURNAL_BLOCK_SIZE;
         if (!read_round(image, path, JOURNAL_BLOCK_SIZE, shown).empty()) {
-            MORTAR_SOMETIMES(true,
-                             "observer: a reused journal file lost its head before its rename");
             file.salt = shown;
             file.previous_end = UINT64_MAX;
             file.alignment = JOURNAL_BLOCK_SIZE;

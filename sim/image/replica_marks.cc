@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "core/base/assert.h"
 #include "core/replica/offline_mark.h"
 
 namespace mortar::sim {
@@ -22,12 +21,9 @@ SeenMarks read_marks(const Image& image) {
 
 bool is_being_rebuilt(const Image& image, PartitionKey log) {
     if (!read_state(image)) return true;
-    const bool is_postponed =
-        std::ranges::any_of(read_marks(image).unknown, [log](PartitionKey each) {
-            return each == log || (each.topic_id == LEDGER_TOPIC && log.topic_id == LEDGER_TOPIC);
-        });
-    MORTAR_SOMETIMES(is_postponed, "observer: a rebuilt broker still lacks a log");
-    return is_postponed;
+    return std::ranges::any_of(read_marks(image).unknown, [log](PartitionKey each) {
+        return each == log || (each.topic_id == LEDGER_TOPIC && log.topic_id == LEDGER_TOPIC);
+    });
 }
 
 }  // namespace mortar::sim

@@ -50,7 +50,7 @@ model::PartitionModel* DeliveryTap::partition_model(LedgerKey key) {
 
 void DeliveryTap::on_term_started(LeaderEpoch leader_epoch, PartitionTable& partitions) {
     on_term_ended();
-    shared_.ledger.on_term_started(leader_epoch.value);
+    shared_.ledger.on_term_started();
     model::Host& host = *this;
     term_ = std::make_unique<model::TermModel>(host, shared_.settings, shared_.history,
                                                leader_epoch.value);

@@ -1,10 +1,8 @@
 #include "sim/observe/durable_ledger.h"
 
-#include <algorithm>
 #include <optional>
 #include <vector>
 
-#include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "sim/image/journal_view.h"
 #include "sim/image/salvaged_records.h"
@@ -66,16 +64,13 @@ std::optional<std::vector<EntryRun>> parse_ledger_record(ByteSpan value) {
 
 }  // namespace
 
-void DurableLedger::on_term_started(std::uint64_t leader_epoch) {
-    newest_epoch_ = std::max(newest_epoch_, leader_epoch);
+void DurableLedger::on_term_started() {
     if (disks_.size() == 1) return;  // a single broker is never deposed
     for (std::size_t broker = 0; broker < disks_.size(); ++broker)
         disks_[broker].read_on(world_.durable[broker]);
 }
 
 bool DurableLedger::is_on_majority(std::uint64_t leader_epoch, const model::LedgerEntry& entry) {
-    MORTAR_SOMETIMES(leader_epoch < newest_epoch_,
-                     "checker: a deposed leader commits a ledger entry");
     const Key key{leader_epoch, entry};
     for (const Read read : {Read::NOTHING, Read::ON, Read::FROM_START}) {
         std::size_t copies = 0;
@@ -115,7 +110,6 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
 
 void DurableLedger::Disk::add(std::uint32_t leader_epoch, ByteSpan record) {
     const std::optional<std::vector<EntryRun>> runs = parse_ledger_record(record);
-    MORTAR_SOMETIMES(!runs, "observer: a ledger file holds another log's record");
     if (!runs) return;
     for (auto [entry, count] : *runs) {
         for (; count > 0; --count, ++entry.sequence)

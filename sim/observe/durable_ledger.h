@@ -15,7 +15,7 @@ class DurableLedger {
     explicit DurableLedger(const WorldView& world) : world_(world), disks_(world.durable.size()) {}
 
     // Reads every disk. The new leader may compact the ledger before a deposed one receives its last confirmations.
-    void on_term_started(std::uint64_t leader_epoch);
+    void on_term_started();
     // Ask before this epoch's leader compacts the ledger: cursors are not decoded.
     bool is_on_majority(std::uint64_t leader_epoch, const model::LedgerEntry& entry);
     void on_disk_replaced(std::size_t broker) { disks_[broker] = {}; }
@@ -36,7 +36,6 @@ class DurableLedger {
 
     const WorldView& world_;
     std::vector<Disk> disks_;  // by broker
-    std::uint64_t newest_epoch_ = 0;
 };
 
 }  // namespace mortar::sim

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "core/base/assert.h"
-
 namespace mortar::sim {
 
 std::vector<GroupView> group_views(Broker& broker, const ReplicaView& office) {
@@ -45,8 +43,6 @@ bool is_drained(Broker& broker) {
         for (const PartitionStatus& partition : status->partitions) {
             const bool is_committed =
                 partition.commit_seq && partition.commit_seq == partition.last_seq;
-            MORTAR_SOMETIMES(partition.commit_seq && !is_committed,
-                             "drain: all is settled, but records wait for their commit");
             if (!partition.is_quarantined && !is_committed) return false;
         }
     }

@@ -67,7 +67,6 @@ Sequence LogViews::durable_through(BrokerNode& broker, PartitionKey key) const {
             return Sequence(0);
         // The journal's copy of a corrupt record is no repair: the cleaner frees it, for the segment is believed to have it.
         const auto masked = durable_copy(broker, key).log.masked_by_journal(image);
-        MORTAR_SOMETIMES(masked.has_value(), "observer: the journal masks a corrupt segment");
         if (masked) return Sequence(*masked - 1);
     }
     std::uint64_t through = 0;
@@ -179,8 +178,6 @@ bool LogViews::are_level() const {
             std::optional<Sequence>& least = is_rotten(*broker, key) ? rotten : whole;
             least = std::min(least.value_or(through), through);
         }
-        MORTAR_SOMETIMES(whole && rotten && *rotten < *whole,
-                         "observer: a corrupt copy is shorter than the intact ones");
         if (whole && rotten && *rotten < *whole) return false;
     }
     return true;

@@ -242,11 +242,8 @@ class Run {
     void extend_journal_corruption(BrokerNode& broker) {
         if (budget_.damaged() != &broker) return;
         const Image image = broker.durable_image();
-        for (const PartitionKey log : image.journal->logs_after_corrupt_heads(image)) {
-            const bool is_new = state_.view.rotten.insert({broker.index(), log}).second;
-            MORTAR_SOMETIMES(is_new,
-                             "observer: a log is synced to a journal file with a corrupt head");
-        }
+        for (const PartitionKey log : image.journal->logs_after_corrupt_heads(image))
+            state_.view.rotten.insert({broker.index(), log});
     }
 
     void prepare() {

@@ -300,6 +300,17 @@ TEST_F(DeliveryOrder, fires_when_what_was_passed_over_never_comes) {
     EXPECT_TRUE(fired(4));
 }
 
+TEST_F(DeliveryOrder, excuses_only_the_message_that_went_to_a_dead_client) {
+    checker(4).on_group_view(group(0, 4));
+    checker(4).on_msg_to_nobody(WHERE, Sequence(1));
+    checker(4).on_msg(msg(2, 2));
+    checker(4).on_end({{KEY, Sequence(2)}}, {WHERE.group});
+    ASSERT_TRUE(clean(4));
+    checker(4).on_msg(msg(4, 3));
+    checker(4).on_end({{KEY, Sequence(4)}}, {WHERE.group});
+    EXPECT_TRUE(fired(4));
+}
+
 TEST_F(DeliveryOrder, is_content_when_what_was_passed_over_comes_as_a_redelivery) {
     checker(4).on_group_view(group(0, 3));
     checker(4).on_pub_ok(pub(1, 100), result(1));
@@ -322,6 +333,16 @@ TEST_F(DeliveryOrder, forgives_a_broker_that_died_what_it_may_have_forgotten) {
 // --- 5
 
 class AtLeastOnce : public CheckerFixture {};
+
+TEST_F(AtLeastOnce, counts_only_the_message_that_went_to_a_dead_client) {
+    checker(5).on_msg_to_nobody(WHERE, Sequence(1));
+    checker(5).on_group_view(group(1, 1));
+    checker(5).on_end({{KEY, Sequence(1)}}, {WHERE.group});
+    ASSERT_TRUE(clean(5));
+    checker(5).on_group_view(group(2, 2));
+    checker(5).on_end({{KEY, Sequence(2)}}, {WHERE.group});
+    EXPECT_TRUE(fired(5));
+}
 
 TEST_F(AtLeastOnce, fires_when_a_record_is_not_settled) {
     checker(5).on_msg(msg(1, 1));

@@ -37,6 +37,7 @@ class ClusterFixture : public ::testing::Test {
         return text;
     }
 
+    std::function<void(const std::string&)> on_told = [](const std::string&) {};
     HeapStackPool stacks;
     RunOptions options;
     RunState state{options, stacks, [](BrokerNode& ended, const Result<void>&) {
@@ -65,7 +66,7 @@ class ClusterFixture : public ::testing::Test {
             stopped.node().restart();
             stopped.start();
         };
-        made.tell = [](const std::string&) {};
+        made.tell = [this](const std::string& event) { on_told(event); };
         return made;
     }
 };

@@ -48,6 +48,10 @@ class LibrarySettlement : public ClusterFixture {
         checker.on_handler_started(node, message);
         return message;
     }
+    void show_ack(const client::Message& message) {
+        checker.on_consumer_request(CONN, {ConsumerRequest::Kind::ACK, where, message.sequence,
+                                           std::nullopt, message.delivery_id});
+    }
     void show_retry(const client::Message& message) {
         checker.on_consumer_request(CONN, {ConsumerRequest::Kind::NACK, where, message.sequence,
                                            wire::NackReason::RETRY, message.delivery_id});
@@ -68,6 +72,19 @@ TEST_F(LibrarySettlement, is_not_confused_with_the_nack_of_an_earlier_delivery) 
     show_retry(first);
     ASSERT_EQ(broken(), "");
     show_retry(second);
+    EXPECT_EQ(broken(), "the library settles a message as the application said");
+}
+
+TEST_F(LibrarySettlement, is_not_confused_with_the_ack_of_an_earlier_delivery) {
+    const client::Message first = receive();
+    checker.on_settle(node, first, std::nullopt);
+    // It stands for the end of the lease, and the checker does not see it.
+    consumer->nack(first, wire::NackReason::RETRY);
+    const client::Message second = receive();
+    checker.on_settle(node, second, wire::NackReason::REJECT);
+    show_ack(first);
+    ASSERT_EQ(broken(), "");
+    show_ack(second);
     EXPECT_EQ(broken(), "the library settles a message as the application said");
 }
 

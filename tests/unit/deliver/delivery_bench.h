@@ -207,6 +207,18 @@ class DeliveryBench : public LoneStore {
         for (int i = 0; i < count; ++i)
             publish("m" + std::to_string(i), partition);
     }
+    // The next term reads the event, but the running one does not know of it.
+    void append_to_ledger(const LedgerEvent& event) {
+        ByteVector value;
+        begin_ledger_events(value);
+        encode_ledger_event(value, event);
+        Record record;
+        record.kind = RecordKind::LEDGER;
+        record.leader_epoch = leader_epoch();
+        record.value = value;
+        run([&](Fiber&) { ASSERT_TRUE(table().find(ledger_log(1))->append(record).ok()); });
+        run_for(milliseconds(50));
+    }
     Result<wire::SeekResult> seek(const wire::Seek& request) {
         Result<wire::SeekResult> result = make_error(ErrorCode::TIMED_OUT);
         run([&](Fiber& fiber) { result = delivery_->seek(fiber, request); });

@@ -45,6 +45,31 @@ TEST(Delivery, delivers_what_was_committed_and_settles_it) {
     EXPECT_EQ(client.answer(), ErrorCode::UNKNOWN_DELIVERY);
 }
 
+TEST(Delivery, an_offline_partition_does_not_end_before_what_was_sent) {
+    DeliveryBench bench;
+    bench.publish_many(5);
+    Client client(bench, "g");
+    client.confirm();
+    ASSERT_EQ(sequences(client.pull()), range(1, 5));
+
+    // The ledger knows of two more messages, which this copy of the partition has lost.
+    LedgerEvent event;
+    event.type = LedgerEventType::DELIVER;
+    event.key = {client.notices[0].group_id, PartitionIndex(0)};
+    event.first = Sequence(6);
+    event.count = 2;
+    event.number = 1;
+    bench.append_to_ledger(event);
+    bench.table()
+        .find({testing::TOPIC, PartitionIndex(0)})
+        ->set_availability(Availability::OFFLINE);
+    bench.next_term();
+    bench.run_for(seconds(1));
+
+    ASSERT_EQ(bench.state().next_first, Sequence(8));
+    EXPECT_EQ(bench.state().last_seq, Sequence(7));
+}
+
 // covers DUP-01, DUP-06, DUR-07, TIM-01
 TEST(Delivery, acks_and_attempts_survive_kill_and_power_loss) {
     DeliveryBench bench;

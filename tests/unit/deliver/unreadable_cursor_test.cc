@@ -18,15 +18,7 @@ void append_cursor(DeliveryBench& bench, GroupId group_id, const ByteVector& cur
     event.type = LedgerEventType::CURSOR;
     event.key = {group_id, PartitionIndex(0)};
     event.cursor = cursor;
-    ByteVector value;
-    begin_ledger_events(value);
-    encode_ledger_event(value, event);
-    Record record;
-    record.kind = RecordKind::LEDGER;
-    record.leader_epoch = bench.leader_epoch();
-    record.value = value;
-    bench.run([&](Fiber&) { ASSERT_TRUE(bench.table().find(ledger_log(1))->append(record).ok()); });
-    bench.run_for(milliseconds(50));
+    bench.append_to_ledger(event);
 }
 
 // Groups "bad" and "good" have each acknowledged the first of 200 messages. Returns bad's id.

@@ -381,8 +381,6 @@ std::size_t PartitionTable::count_of(bool (*is_meant)(const Partition&)) const {
 }
 
 void PartitionTable::note_state(const Partition& partition) {
-    // A partition also reports before it is inserted, and after it is retired.
-    if (find(partition.key()) != &partition) return;
     if (is_unserved(partition)) {
         troubled_.emplace(partition.key(), &partition);
     } else {
@@ -408,6 +406,8 @@ void PartitionTable::on_log_failed(Partition& partition) {
 }
 
 void PartitionTable::on_state_changed(Partition& partition) {
+    // A partition also reports before it is inserted, and after it is retired. Replication does not know it then.
+    if (find(partition.key()) != &partition) return;
     note_state(partition);
     if (replication_ != nullptr) replication_->on_state_changed(partition);
 }

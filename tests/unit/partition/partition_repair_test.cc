@@ -155,6 +155,19 @@ TEST(PartitionRepair, a_deleted_partition_no_longer_counts_as_unserved) {
     }));
 }
 
+// A follower would compare the log with its base, and report the missing records as lost.
+TEST(PartitionRepair, replication_hears_nothing_of_a_deleted_partition) {
+    RepairWorld world;
+    Partition& partition = world.partition();
+    const int before = world.replica.state_change_count;
+    partition.set_availability(Availability::OFFLINE);
+    ASSERT_EQ(world.replica.state_change_count, before + 1);
+
+    world.table->retire_topic(KEY.topic_id);
+    partition.set_availability(Availability::ONLINE);
+    EXPECT_EQ(world.replica.state_change_count, before + 1);
+}
+
 TEST(PartitionRepair, that_fails_leaves_it_out_of_service) {
     RepairWorld world;
     ASSERT_TRUE(world.run([&](Fiber& fiber) {

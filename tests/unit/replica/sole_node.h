@@ -10,9 +10,14 @@ class SoleNode final : public ReplicatedLogObserver {
   public:
     void on_appended(ReplicatedLog&) override {}
     void on_flushed(ReplicatedLog& log) override { log.advance_commit(log.flushed()); }
-    void on_state_changed(ReplicatedLog& log) override { log.advance_commit(log.flushed()); }
+    void on_state_changed(ReplicatedLog& log) override {
+        ++state_change_count;
+        log.advance_commit(log.flushed());
+    }
     void on_opened(ReplicatedLog& log) override { log.advance_commit(log.flushed()); }
     void on_retired(PartitionKey) override {}
+
+    int state_change_count = 0;
 };
 
 }  // namespace mortar

@@ -283,9 +283,9 @@ GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& gro
         GroupPartitionStatus partition;
         partition.partition = state.partition;
         partition.ack_floor = state.ack_floor;
+        const Sequence last = state.last_known();
         if (state.last_seq)
-            partition.lag =
-                sequence_distance(std::min(*state.last_seq, state.ack_floor), *state.last_seq);
+            partition.lag = sequence_distance(std::min(last, state.ack_floor), last);
         partition.in_flight = state.in_flight;
         partition.parked = state.parked;
         const Ownership& ownership = group.ownership.at(state.partition.value);

@@ -137,6 +137,13 @@ class Delivery {
         std::uint64_t parked = 0;
         std::uint64_t expired = 0;
         std::uint64_t skipped = 0;
+        bool is_offline = false;  // last_seq is then only the end that this node's copy claims
+
+        // A copy that is offline or not open may lack messages that the group was already sent.
+        Sequence last_known() const {
+            const Sequence last = last_seq.value_or(Sequence());
+            return next_first > last ? Sequence(next_first.value - 1) : last;
+        }
     };
     virtual std::vector<PartitionState> group_state(GroupId group_id) const = 0;
     // Of all partitions, since the group began.

@@ -33,8 +33,7 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const wire::De
                                   static_cast<std::uint16_t>(group.members.size()),
                                   {}};
     for (const Delivery::PartitionState& state : store_.group_state(group.group_id)) {
-        const Sequence last =
-            std::max(state.last_seq.value_or(Sequence()), Sequence(state.next_first.value - 1));
+        const Sequence last = state.last_known();
         const std::uint64_t lag =
             sequence_distance(state.ack_floor, last) - state.settled_above_floor;
         result.partitions.push_back({state.ack_floor.next(), last, lag, state.in_flight,

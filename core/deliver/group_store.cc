@@ -290,14 +290,13 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         Delivery::PartitionState state;
         state.partition = PartitionIndex(static_cast<std::uint16_t>(i));
         const Partition* source = partitions_.find({it->second->topic_id(), state.partition});
-        const DeliveryBook& book = it->second->partition(state.partition).book();
         // An offline partition commits nothing, but the group still lags by the messages that it claims.
-        // This node's copy may have lost messages that the group was already sent.
-        const Sequence last_sent(std::max<std::uint64_t>(book.next_first().value, 1) - 1);
         if (source != nullptr && source->is_end_known())
             state.last_seq = source->is_offline()
-                                 ? std::max({source->commit_seq(), source->end().last, last_sent})
+                                 ? std::max(source->commit_seq(), source->end().last)
                                  : source->commit_seq();
+        state.is_offline = source != nullptr && source->is_offline();
+        const DeliveryBook& book = it->second->partition(state.partition).book();
         state.ack_floor = it->second->partition(state.partition).committed_floor();
         state.settled_above_floor = book.settled().count_above_floor() +
                                     sequence_distance(state.ack_floor, book.settled().ack_floor());

@@ -307,7 +307,9 @@ class Conservation : public Checker {
 
   private:
     static bool adds_up(const Delivery::PartitionState& state) {
-        if (state.last_seq && state.next_first > state.last_seq->next()) return false;
+        // The leader's copy of an offline partition may have lost what was sent.
+        if (!state.is_offline && state.last_seq && state.next_first > state.last_seq->next())
+            return false;
         if (state.ack_floor >= state.next_first) return false;
         const std::uint64_t sent_above_floor = state.next_first.value - 1 - state.ack_floor.value;
         // The rest of the unsettled is about to be settled or failed, once its event is synced.

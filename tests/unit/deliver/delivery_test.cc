@@ -67,7 +67,9 @@ TEST(Delivery, an_offline_partition_does_not_end_before_what_was_sent) {
     bench.run_for(seconds(1));
 
     ASSERT_EQ(bench.state().next_first, Sequence(8));
-    EXPECT_EQ(bench.state().last_seq, Sequence(7));
+    EXPECT_TRUE(bench.state().is_offline);
+    EXPECT_EQ(bench.state().last_seq, Sequence(5));
+    EXPECT_EQ(bench.state().last_known(), Sequence(7));
 }
 
 // covers DUP-01, DUP-06, DUR-07, TIM-01

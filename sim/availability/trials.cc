@@ -172,6 +172,7 @@ class AvailabilityTrial {
     }
 
     Result<void> strike_during_catch_up() {
+        if (rng_.one_in(3)) return strike_after_failed_installations();
         BrokerNode& behind = *MORTAR_TRY(begin_catch_up());
         BrokerNode& first = *MORTAR_TRY(leader());
         BrokerNode& level =
@@ -197,6 +198,37 @@ class AvailabilityTrial {
                 MORTAR_TRY(watch_between(0, 4'000));
                 return restart(first);
         }
+    }
+
+    // A follower misses an election, and so little of one topic that it fetches that before it is installed. Its connections break at
+    // random points of that installation. What the failed attempts leave behind must not matter when the follower is needed.
+    Result<void> strike_after_failed_installations() {
+        constexpr std::size_t MISSED_BYTES = TRIAL_WINDOW_BYTES * 3 / 4;
+        constexpr int RESET_COUNT = 6;
+        Traffic& bulk =
+            *MORTAR_TRY(watched_.add_traffic({"bulk", draw_protocol(), draw_protocol()}));
+        BrokerNode& first = *MORTAR_TRY(leader());
+        BrokerNode& behind = cluster_.draw_other(first);
+        watched_.kill(behind);
+        bulk.add_burst(MISSED_BYTES / TRIAL_LARGE_VALUE_BYTES, TRIAL_LARGE_VALUE_BYTES);
+        MORTAR_TRY(watched_.watch(bulk.plan().interval));
+        MORTAR_TRY(watched_.watch_until_caught_up());
+        watched_.break_peer_links(first, Direction::BOTH, TRIAL_CUT);
+        MORTAR_TRY(watched_.watch(PAUSE_MAX));
+        watched_.heal_links();
+        MORTAR_TRY(watched_.watch_until_caught_up());
+        watched_.break_peer_links(behind, Direction::BOTH,
+                                  {.latency = {}, .bytes_per_ms = rng_.between(150, 250)});
+        cluster_.start(behind);
+        for (int i = 0; i < RESET_COUNT; ++i) {
+            MORTAR_TRY(watch_between(100, 500));
+            cluster_.reset_connections(behind);
+        }
+        MORTAR_TRY(watch_between(0, 2'000));
+        BrokerNode& current = *MORTAR_TRY(leader());
+        watched_.kill(&current == &behind ? cluster_.draw_other(behind)
+                                          : cluster_.third(current, behind));
+        return {};
     }
 
     // A follower misses a backlog in one topic, and returns behind a link that needs 12 s for it. Returns that follower.

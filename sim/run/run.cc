@@ -258,8 +258,9 @@ class Run {
         }
         state_.world.network().set_speed(net_speed(state_.params));
         if (state_.options.log) {
-            state_.world.set_log_sink([this](const SimNode& node, LogLevel, std::string_view line) {
-                fmt::print(stderr, "{:>10} {} {}\n", state_.world.now().ns / 1000, node.name(),
+            // The nodes of a scripted test live in a world of their own, whose time begins at zero.
+            state_.world.set_log_sink([](const SimNode& node, LogLevel, std::string_view line) {
+                fmt::print(stderr, "{:>10} {} {}\n", node.world().now().ns / 1000, node.name(),
                            line);
             });
         }

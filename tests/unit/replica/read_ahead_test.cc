@@ -6,17 +6,17 @@
 
 #include "core/log/record.h"
 #include "tests/unit/io-sim/sim_fixture.h"
+#include "tests/unit/replica/fetch_source.h"
 
 namespace mortar::read_ahead_test {
 namespace {
 
 constexpr std::uint32_t FETCH_BYTES = 8192;
 constexpr std::size_t WINDOW_BYTES = READ_AHEAD_FETCHES * FETCH_BYTES;
-constexpr Duration ROUND_TRIP = milliseconds(50);
-constexpr NodeId SOURCE{1};
+constexpr Duration ROUND_TRIP = testing::FetchSource::ROUND_TRIP;
+constexpr NodeId SOURCE = testing::FetchSource::NODE;
 
-// It is also the peer, which responds after one round trip.
-class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoster {
+class ReadAheadTest : public sim::SimFixture {
   protected:
     void add(std::size_t count, std::size_t value_bytes, std::uint64_t span = 1) {
         const ByteVector value(value_bytes);
@@ -58,7 +58,9 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
 
     sim::SimNode& node = world.add_node("n");
     Env env = node.env();
-    PeerRequests requests{env, *this, FETCH_BYTES};
+    testing::FetchSource other_node{world, env, FETCH_BYTES,
+                                    [this](const peer::Fetch& request) { return respond(request); }};
+    PeerRequests& requests = other_node.requests();
     CopySource source{SOURCE, LeaderEpoch(1), {}};
     std::map<Sequence, ByteVector> records;
     Sequence last;
@@ -70,9 +72,7 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
     std::size_t round_trips = 0;
 
   private:
-    void send(peer::PeerFrame frame) override {
-        const auto request =
-            peer::decode<peer::Fetch>(ByteSpan(frame.head).subspan(peer::PEER_HEAD_BYTES)).value();
+    ByteVector respond(const peer::Fetch& request) {
         ByteVector bytes;
         auto at = records.lower_bound(request.from);
         if (request.from == request.through && !records.contains(request.from)) --at;
@@ -82,32 +82,8 @@ class ReadAheadTest : public sim::SimFixture, peer::PeerChannel, peer::PeerRoste
             ByteWriter(bytes).bytes(at->second);
         ++request_count;
         sent_bytes += bytes.size();
-        peer::Fetched response;
-        response.request_id = request.request_id;
-        response.outcome = bytes.empty() ? peer::FetchOutcome::DAMAGED : peer::FetchOutcome::OK;
-        response.records = bytes;
-        world.at(world.now() + ROUND_TRIP, [this, encoded = peer::encode(response)] {
-            EXPECT_TRUE(requests
-                            .on_reply(SOURCE, peer::Op::FETCHED,
-                                      ByteSpan(encoded).subspan(peer::PEER_HEAD_BYTES))
-                            .ok());
-        });
+        return bytes;
     }
-    NodeId peer() const override { return SOURCE; }
-    peer::Lane lane() const override { return peer::Lane::BULK; }
-    bool is_dialed() const override { return true; }
-    std::uint16_t version() const override { return peer::PEER_VERSION_MAX; }
-    std::size_t queued_bytes() const override { return 0; }
-    std::uint64_t received_bytes() const override { return 0; }
-    Event& drained() override { return drained_; }
-    bool is_closed() const override { return false; }
-    void close() override {}
-    PeerChannel* channel(NodeId, peer::Lane) const override { return channel_; }
-    const peer::Identity* identity_of(NodeId) const override { return nullptr; }
-    std::string refusal_of(NodeId) const override { return {}; }
-
-    PeerChannel* channel_ = this;
-    Event drained_;
 };
 
 TEST_F(ReadAheadTest, moves_a_window_in_each_round_trip) {

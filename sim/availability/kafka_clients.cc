@@ -26,6 +26,7 @@ class SteadyKafkaClient : public SteadyClient {
             if (done.is(ErrorCode::DAMAGED) || done.is(ErrorCode::MALFORMED_PAYLOAD) ||
                 done.is(ErrorCode::AUTH_FAILED))
                 return done.error();
+            node_.env().log.info("kafka_client_retries", {{"reason", done.error().to_string()}});
             route_.on_error(done.error());
             leader_.close();
             on_disconnected();

@@ -79,9 +79,9 @@ Result<std::vector<NodeId>> Controller::catch_up(Fiber& fiber) {
         const Result<void> current =
             outcome.ok() ? await_catalog(fiber, outcome->last_mutation) : outcome.error();
         if (current.ok()) return std::move(outcome->in_sync);
-        if (clock.now() >= deadline || node_.replica.is_cut_off()) return current.error();
-        // The leader has responded, and this node's own disk keeps it behind.
-        if (outcome.ok() && node_.replica.has_slow_disk()) return current.error();
+        // If the leader has responded, this node's own disk or link keeps it behind, and its clients are better off elsewhere.
+        if (outcome.ok() || clock.now() >= deadline || node_.replica.is_cut_off())
+            return current.error();
         MORTAR_TRY(
             node_.env.scheduler.sleep_until(fiber, deadline_after(clock, ELECTION_POLL_INTERVAL)));
     }

@@ -12,12 +12,17 @@ namespace {
 constexpr std::uint64_t GAP_COUNT_MAX = std::uint64_t{1} << 18;
 constexpr std::size_t STAND_IN_STEP_BYTES = 256U << 10;
 
-// Trimming loses nothing more if all that it removes is lost anyway.
-bool is_no_better(const FillPlan& plan, const GiveUpPlan& trimming, Sequence trimmed) {
+// Trimming loses nothing more if all that it removes is lost anyway. It removes all compacted messages with the first record after
+// them, and with any of their chunks.
+bool is_no_better(const FillPlan& plan, const GiveUpPlan& trimming, const Topic& topic) {
+    const std::size_t partition = plan.log.partition.value;
+    Sequence gone = topic.retention.trimmed_through(partition);
+    if (topic.compaction.log_through(partition) > gone) return false;
     for (const Hole& hole : plan.holes) {
-        if (hole.first <= trimmed.next()) trimmed = std::max(trimmed, hole.last);
+        if (hole.first <= gone.next()) gone = std::max(gone, hole.last);
     }
-    return trimming.through <= trimmed && trimming.last >= plan.last;
+    return (topic.is_companion() ? plan.last : trimming.through) <= gone &&
+           trimming.last >= plan.last;
 }
 
 void log_hole(Log& log, const char* event, PartitionKey key, const Hole& hole) {
@@ -78,8 +83,10 @@ Result<std::optional<FillPlan>> HoleFiller::plan(Fiber& fiber, PartitionKey key,
         if (!made.ok()) return made.error();
         latest_ = Planned{key, log, claims, *made};
     }
+    const Topic* topic = metadata_.catalog().find_topic(key.topic_id);
+    if (topic == nullptr) return changed_meanwhile(key);
     // The choice must not depend on which node leads, or an election would void the operator's confirmation.
-    const bool prefers_trimming = latest_->plan && is_no_better(*latest_->plan, trimming, trimmed);
+    const bool prefers_trimming = latest_->plan && is_no_better(*latest_->plan, trimming, *topic);
     return prefers_trimming ? none : latest_->plan;
 }
 

@@ -206,6 +206,29 @@ class Losses(Case):
         self.restore()
         self.assertEqual((self.cli("topics", "list").split()[0], self.cli("consume", "other", "--from", "earliest")), ("other", "kept\n"))
 
+    def give_up(self, directory, text):
+        """Returns the rows before and after."""
+        rows = self.rows()
+        self.corrupt(directory, text)
+        self.cli("topics", "give-up", "t", "--partition", 0, "--yes")
+        return rows, self.rows()
+
+    def test_the_later_chunks_outlive_the_first(self):
+        self.start_with_table(key_count=600)
+        rows, kept = self.give_up(COMPANION, b"value-600-")
+        self.assertTrue(300 < len(kept) < len(rows))
+        self.assertEqual(kept, rows[-len(kept):])
+
+    def test_the_compacted_messages_outlive_the_first_message_after_them(self):
+        self.start_with_table()
+        self.write(["end:first-uncompacted"])
+        self.wait_until(lambda: self.partition()["compaction"]["compacted_through"] == 201, "a pass")
+        self.cli("topics", "alter", "t", "--set", "max.compaction.lag.ms=", "--set", "min.compaction.lag.ms=3600000")
+        self.write(["later:"])
+        rows, kept = self.give_up("topics/1", b"first-uncompacted")
+        self.assertEqual(kept, [row for row in rows if row != "202 end 0"])
+        self.assertEqual(len(kept), 102)
+
     def test_a_lost_chunk_on_one_node(self):
         self.check_lost_chunk(1)
 

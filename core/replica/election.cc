@@ -398,7 +398,18 @@ Result<void> Election::check_closed_are_offline(const Choice& choice) {
 }
 
 Result<void> Election::take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won) {
-    for (const LogObstacle& obstacle : choice.offline) {
+    std::vector<LogObstacle> obstacles = choice.offline;
+    for (const LogChoice& chosen : choice.logs) {
+        const ReplicatedLog* log = logs_.find(chosen.log);
+        if (log == nullptr || chosen.log == METADATA_LOG || !lacks_committed_records(*log) ||
+            options_.is_single() || !may_go_offline())
+            continue;
+        obstacles.push_back({chosen.log, options_.self,
+                             fmt::format("the best replica ends at record {}, but {} was committed",
+                                         log->end().last.value, log->known_committed().value)});
+    }
+    std::ranges::stable_sort(obstacles, {}, &LogObstacle::log);
+    for (const LogObstacle& obstacle : obstacles) {
         if (logs_.find(obstacle.log) == nullptr) continue;
         won.offline.push_back(obstacle.log);
         env_.log.error(

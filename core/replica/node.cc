@@ -691,7 +691,8 @@ void ReplicaNode::on_flushed(ReplicatedLog& log) {
 void ReplicaNode::on_state_changed(ReplicatedLog& log) {
     catch_up_.on_flushed();
     if (log.faulty_from()) caretaker_.on_damaged(log.key());
-    if (log.is_offline() && !signal_.is_stopping()) offline_->on_offline();
+    const bool is_short = is_leading() && !is_single() && log.is_uncertain();
+    if ((log.is_offline() || is_short) && !signal_.is_stopping()) offline_->on_offline();
     // A leader whose disk fails cannot confirm for itself, and must read again what is on disk.
     MORTAR_SOMETIMES(log.is_closed() && is_serving(), "node: a log failed under the leader");
     MORTAR_SOMETIMES(log.is_closed() && is_serving() && log.key().topic_id == LEDGER_TOPIC,

@@ -174,12 +174,17 @@ std::vector<ReplicaClaim> OfflineLogs::claims_of(PartitionKey key) const {
     std::vector<ReplicaClaim> claims;
     if (serving_() == nullptr) return claims;
     const LeaderRole& leader = *serving_();
+    const ReplicatedLog* log = logs_.find(key);
+    const Sequence committed =
+        log != nullptr && lacks_committed_records(*log) ? log->known_committed() : Sequence(0);
     const auto add = [&](NodeId node, const peer::OfflineReplica& replica) {
         ReplicaClaim& claim = claims.emplace_back(ReplicaClaim::of(
             node, leader.leader_epoch(),
             {key, replica.end, {}, peer::CopyState::FAULTY_UNCERTAIN, replica.mark}));
         claim.lost_from = replica.lost_from;
         claim.lost_through = replica.lost_through;
+        // Its node may not know that it is incomplete.
+        if (replica.end.last < committed) claim.is_uncertain = claim.is_unknown = true;
     };
     if (const auto own = own_replica(key)) add(options_.self, *own);
     for (const FollowerStatus& follower : leader.followers()) {
@@ -221,6 +226,18 @@ bool OfflineLogs::needs_election(const LeaderRole& leader) const {
                 return true;
         }
     }
+    // The leader's replica was the best one, so no repair will bring what it lacks. Offline, that can be given up. Without the votes
+    // of all nodes, the election would leave no leader.
+    const bool are_all_present =
+        std::ranges::all_of(leader.followers(), [this](const FollowerStatus& follower) {
+            return follower.is_installed && knows_offline_logs(*peers_, follower.node_id);
+        });
+    const auto is_short = [this](PartitionKey key) {
+        const ReplicatedLog* log = logs_.find(key);
+        return log != nullptr && !log->is_offline() && lacks_committed_records(*log);
+    };
+    if (!options_.is_single() && are_all_present && std::ranges::any_of(logs_.keys(), is_short))
+        return true;
     bool are_all_deleted = !leader.offline_logs().empty();
     for (const PartitionKey key : leader.offline_logs()) {
         if (logs_.find(key) == nullptr) continue;

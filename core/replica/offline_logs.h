@@ -30,7 +30,7 @@ class OfflineLogs {
     void start();
     void close(Fiber& fiber) { fibers_.cancel_and_join(fiber); }
 
-    // A log of this node has gone offline.
+    // A log of this node has gone offline, or may have to.
     void on_offline();
     void on_channel_down(NodeId node) { reports_.erase(node); }
     void on_report(NodeId node, peer::Offline report);

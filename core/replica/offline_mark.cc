@@ -46,6 +46,10 @@ bool has_known_damage(const PromiseStore& store, ReplicatedLogs& logs, Partition
            (marked > Sequence(0) && !is_offline_mark(marked));
 }
 
+bool lacks_committed_records(const ReplicatedLog& log) {
+    return log.is_uncertain() && !log.is_closed() && log.end().last < log.known_committed();
+}
+
 void fold_into_offline_marks(std::vector<LogMark>& marks) {
     const auto has = [&marks](PartitionKey key) {
         return std::ranges::binary_search(marks, key, {}, &LogMark::log);

@@ -7,6 +7,7 @@
 #include "core/fiber/deadline.h"
 #include "core/produce/publish.h"
 #include "core/replica/offline_logs.h"
+#include "core/replica/offline_mark.h"
 #include "core/replica/surviving_replicas.h"
 #include "core/retention/companions.h"
 
@@ -80,11 +81,13 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
         return make_error(ErrorCode::QUORUM_LOST, "a peer may still repair the partition: retry");
 
     const LeaderEpoch end_epoch = partition->end().leader_epoch;
+    const Sequence known =
+        lacks_committed_records(*partition) ? partition->known_committed() : Sequence(0);
     const KafkaEvidence evidence = MORTAR_TRY(kafka_evidence_for(fiber, log));
     const Catalog& catalog = metadata_.catalog();
     const Topic* topic = catalog.find_topic(log.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-    const Sequence committed = std::max({catalog.known_end(*topic, log.partition.value),
+    const Sequence committed = std::max({known, catalog.known_end(*topic, log.partition.value),
                                          delivered_through(log), evidence.reached(log, end_epoch)});
     const GiveUpPlan trimming = MORTAR_TRY(
         replica_.offline_logs().plan(fiber, log, committed, catalog.features().stored_batches));

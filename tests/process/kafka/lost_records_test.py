@@ -247,6 +247,58 @@ class LaggingNode(LossCase):
         self.restart()
         self.assertEqual((self.offsets("g"), self.offsets("the-last-group")), ({"x": 1000}, {"y": 1}))
 
+    def force_before_the_end(self, refer_to_backlog):
+        """Forces an election on a node that lacks messages of x, but knows of them from what refer_to_backlog has done."""
+        self.start_with_relays()
+        node = next(each for each in self.cluster.nodes if each is not self.cluster.leader())
+        self.cli("produce", "x", given="first\n")
+        self.wait_until_held(node, b"first")
+        node.kill()
+        self.cli("produce", "x", given=f"{'.' * 900_000}\n" * 60)
+        for relay in self.relays:
+            relay.shape(0, 16)
+        node.start()
+        self.wait_until(lambda: node.status().get("role") == "follower", "the node to follow")
+        refer_to_backlog()
+        self.commit("the-last-group", 1, "y")
+        self.wait_until_held(node, b"the-last-group")
+        self.cluster.kill()
+        for relay in self.relays:
+            relay.shape(0, 0)
+        self.cli("cluster", "force-leader", "--config", node.config, "--accept-data-loss")
+        for other in self.cluster.nodes:
+            if other is not node:
+                shutil.rmtree(other.data)
+        for each in self.cluster.nodes:
+            each.start()
+        self.wait_until(lambda: "partition_offline log=1/0" in self.cluster.logs(), "the partition to go offline")
+        self.cli("produce", "y", given="meanwhile\n")
+
+    def give_up(self):
+        self.cli("topics", "give-up", "x", "--partition", 0, "--yes")
+        self.cli("produce", "x", given="new\n")
+        self.cli("backup", self.root / "archive")
+
+    def test_a_partition_that_ends_before_its_start_can_be_given_up(self):
+        def delete_records():
+            deleted = self.ask("DeleteRecords", 2, topics=one("x", offset=60))
+            self.assertEqual(only_partition(deleted)["error"], "NONE")
+
+        self.force_before_the_end(delete_records)
+        self.give_up()
+        self.assertEqual(self.values(), ["new"])
+
+    def test_a_partition_that_ends_before_a_native_group_can_be_given_up(self):
+        self.force_before_the_end(lambda: self.cli("consume", "x", "--group", "native", "--from", "earliest", "--count", 61))
+        # The next leader has to find out for itself.
+        leader = self.cluster.leader()
+        leader.kill()
+        self.cli("produce", "y", given="under another leader\n")
+        leader.start()
+        self.give_up()
+        self.assertEqual((self.values()[0], self.values()[-1]), ("first", "new"))
+        self.assertEqual(self.cli("consume", "x", "--group", "native", "--count", 1), "new\n")
+
 
 if __name__ == "__main__":
     main()

@@ -147,6 +147,8 @@ Code TransactionCoordinator::join(std::string_view id, PartitionKey key, Joining
 
 Code TransactionCoordinator::add(Fiber& fiber, const ProducerClaim& claim, Participants added) {
     if (const Code known = check_producer(claim); known != Code::NONE) return known;
+    // An EndTxn may have come while the caller opened the group.
+    if (store_.at(claim.id).is_ending()) return Code::CONCURRENT_TRANSACTIONS;
     if (!store_.has_room(claim.id, added)) return Code::POLICY_VIOLATION;
     if (!added.groups.empty())
         store_.entry(claim.id).awaits_offsets = added.groups.begin()->second.empty();

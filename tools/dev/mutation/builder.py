@@ -1,4 +1,5 @@
 """Builds the programs of a copy of the tree in which some files are rewritten. The compiler cache shares the rest with build/."""
+import hashlib
 import os
 import pathlib
 import re
@@ -46,10 +47,22 @@ def without_warnings(files: dict[str, str]) -> dict[str, str]:
     return wrapped
 
 
+def listed_files(*patterns: str) -> set[str]:
+    listed = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--", *patterns], cwd=ROOT, text=True)
+    return {path for path in listed.split("\0") if (ROOT / path).is_file()}
+
+
+def digest_of_code() -> str:
+    """Covers everything but the mutant itself that can change its verdict."""
+    digest = hashlib.sha256()
+    for path in sorted(listed_files("*.cc", "*.h", "*.def", "*.seed")):
+        digest.update(path.encode() + (ROOT / path).read_bytes())
+    return digest.hexdigest()
+
+
 def copy_tree(tree: pathlib.Path, rewritten: dict[str, str]) -> None:
     """Touches only the files that differ, so that a build after an edit is short."""
-    listed = subprocess.check_output(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT, text=True)
-    paths = {path for path in listed.split("\0") if (ROOT / path).is_file()} | set(rewritten)
+    paths = listed_files() | set(rewritten)
     for path in paths:
         content = rewritten[path].encode() if path in rewritten else (ROOT / path).read_bytes()
         target = tree / path
@@ -68,6 +81,7 @@ class Builder:
         """rewritten: by path, texts in which the line `#line 1` precedes the file's own first line."""
         copy_tree(tree, without_warnings(rewritten))
         self.tree, self.jobs = tree, jobs
+        self.code_digest = digest_of_code()
         self.built: set[str] = set()
         self.lock = threading.Lock()
         cache = ROOT / "build/CMakeCache.txt"

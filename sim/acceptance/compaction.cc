@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include <array>
+#include <map>
 
 #include "core/produce/admission.h"
 #include "nemesis/log_files.h"
@@ -40,6 +41,7 @@ class CompactedTableTest {
         MORTAR_TRY(create_table());
         for (int i = 0; i < 2; ++i)
             MORTAR_TRY((this->*CASES.at(rng_.below(CASES.size())))());
+        if (rng_.one_in(2)) MORTAR_TRY(delete_in_many_passes());
         if (rng_.one_in(3)) return lose_companion();
         return rng_.one_in(2) ? share_slow_links() : Result<void>();
     }
@@ -179,6 +181,36 @@ class CompactedTableTest {
         return configure({{"delete.retention.ms", "500"}});
     }
 
+    // More passes take in a tombstone than a partition has marks to date them with.
+    Result<void> delete_in_many_passes() {
+        constexpr Duration SPACING = seconds(3);
+        constexpr std::int64_t PASS_COUNT = TOMBSTONE_MARK_COUNT_MAX + 2;
+        constexpr Duration TOMBSTONE_TIME = SPACING * (PASS_COUNT + 1);
+        MORTAR_TRY(configure({{"delete.retention.ms", std::to_string(TOMBSTONE_TIME.to_ms())}}));
+        std::map<std::string, MonoTime> due;
+        for (std::int64_t i = 0; i < PASS_COUNT; ++i) {
+            const std::string key = fmt::format("{}-{}", DOOMED_KEY, i);
+            due[key] = cluster_.world().now() + TOMBSTONE_TIME;
+            MORTAR_TRY(publish({key}));
+            MORTAR_TRY(call([this](Fiber& fiber) { return table_.seal(fiber); }));
+            cluster_.wait(SPACING);
+        }
+        MORTAR_TRY(cluster_.expect(compaction().of(0).tombstones.size() == TOMBSTONE_MARK_COUNT_MAX,
+                                   "the partition has used all its tombstone marks"));
+        while (!due.empty()) {
+            const TableWrites seen = MORTAR_TRY(scan_table());
+            std::erase_if(due,
+                          [&](const auto& each) { return each.second <= cluster_.world().now(); });
+            const auto kept_count = std::ranges::count_if(
+                seen, [&](const auto& each) { return due.contains(each.second.key); });
+            MORTAR_TRY(cluster_.expect(kept_count == std::ssize(due),
+                                       "each of many tombstones stays for its own time"));
+            cluster_.wait(SPACING / 4);
+        }
+        MORTAR_TRY(configure({{"delete.retention.ms", "500"}}));
+        return expect_shrinking("after many deletions");
+    }
+
     // Another topic's pass fills the links for eight seconds.
     Result<void> share_slow_links() {
         constexpr std::uint64_t BULK_BYTES = 3u << 20;
@@ -254,7 +286,7 @@ class CompactedTableTest {
     }
 
     // Fails unless a scan gives the acknowledged table.
-    Result<bool> is_compacted() {
+    Result<TableWrites> scan_table() {
         TableWrites seen;
         const auto scan = [&](Fiber& fiber) -> Result<void> {
             seen = MORTAR_TRY(table_.scan(fiber, 0)).seen;
@@ -263,6 +295,10 @@ class CompactedTableTest {
         MORTAR_TRY(call(scan));
         const std::string fault = table_.history(0).find_fault(seen, 1, false);
         MORTAR_TRY(cluster_.expect(fault.empty(), "a scan gives the table, but " + fault));
+        return seen;
+    }
+    Result<bool> is_compacted() {
+        const TableWrites seen = MORTAR_TRY(scan_table());
         return seen == table_.history(0).live(1);
     }
     Result<void> expect_compacted(const std::string& rule) {

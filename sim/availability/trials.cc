@@ -118,12 +118,27 @@ class AvailabilityTrial {
     }
 
     Result<void> spoil_disk() {
-        BrokerNode& victim = *MORTAR_TRY(draw_victim());
+        BrokerNode& victim = *MORTAR_TRY(draw_victim(2));
+        const bool is_follower = &victim != cluster_.leader();
+        // The leader trusts only a follower that has kept up for some time.
+        if (is_follower) MORTAR_TRY(watched_.watch(PAUSE_MAX));
         if (rng_.one_in(2)) {
             watched_.hang_disk(victim);
         } else {
             watched_.slow_down_disk(victim, milliseconds(rng_.between(300, 4'000)));
         }
+        return is_follower ? transfer_to(victim) : Result<void>();
+    }
+
+    // An operator hands the leadership to a follower whose fault the leader may not have noticed yet.
+    Result<void> transfer_to(BrokerNode& follower) {
+        MORTAR_TRY(watch_between(250, 400));
+        const Result<void> asked =
+            cluster_.manage("", {.action = wire::ManageAction::TRANSFER_LEADERSHIP,
+                                 .fields = 1,
+                                 .successor = follower.options().config.node_id});
+        cluster_.tell("the transfer to " + follower.name() +
+                      (asked.ok() ? " begins" : " is refused"));
         return {};
     }
 
@@ -271,9 +286,10 @@ class AvailabilityTrial {
 
     Result<BrokerNode*> leader() { return cluster_.await_leader(PAUSE_MAX); }
 
-    Result<BrokerNode*> draw_victim() {
+    // It is a follower in one of this many trials.
+    Result<BrokerNode*> draw_victim(std::uint64_t one_in = 4) {
         BrokerNode* found = MORTAR_TRY(leader());
-        return rng_.one_in(4) ? &cluster_.draw_other(*found) : found;
+        return rng_.one_in(one_in) ? &cluster_.draw_other(*found) : found;
     }
 
     Direction draw_direction() {

@@ -571,6 +571,7 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "transaction: a producer has used its last epoch", "it gets a new id"},
         {BOTH, "transaction: an EndTxn is repeated", "it gets the same response", OFTEN},
         {BOTH, "transaction: a leader inherits a decision", "it writes the missing markers", OFTEN},
+        {THREE, "transaction: a marker is refused", "it is appended later"},
         {NONE, "transaction: a batch outlives its join", "the next leader adds its partition"},
         {BOTH, "pipeline: a zombie is fenced", "another processor has taken its task", OFTEN},
         {BOTH, "pipeline: an offset is pending", "the next processor waits for that transaction"},

@@ -184,6 +184,33 @@ void stall_a_commit(Trial& trial) {
     end_transaction(trial, transaction, true);
 }
 
+// A log that has missed its quorum timeout refuses the marker of a decided commit, which must wait until the log takes it.
+void refuse_a_marker(Trial& trial) {
+    constexpr Duration STALL = milliseconds(2'400);
+    if (trial.cluster.brokers().size() == 1) return;
+    ModelTransaction& transaction = trial.model.transactions.at("x");
+    ModelTransaction& bystander = trial.model.transactions.at("y");
+    const TopicPartition partition{TRANSACTION_TOPIC, 0};
+    replace_producer(trial, transaction);
+    replace_producer(trial, bystander);
+    const EndTxn commit = prepare_commit(trial, transaction);
+    write_in_transaction(trial, bystander, partition);
+    const TransactionalBatch drawn = draw_transactional_batch(trial, bystander, partition);
+    send_while_stalled(trial, trial.native_topic(TRANSACTION_TOPIC)->topic_id, bystander,
+                       drawn.request, STALL);
+    note_written(trial, bystander, drawn);
+    trial.cluster.wait(STALL - STALL_TIME * 3);
+    const ExchangePtr exchange = trial.talk.send(route_of<EndTxn>(trial, transaction), commit);
+    const auto response = trial.talk.receive<EndTxn>(*exchange, STALL + Conversation::PATIENCE);
+    trial.talk.compare({NO_ERROR, response.next}, response);
+    // The stalled batch has made the client open a second connection, and a producer may not return to its first.
+    cut_power(trial);
+    start_cluster(trial);
+    end_transaction(trial, transaction, true);
+    end_transaction(trial, bystander, false);
+    read_back_committed(trial);
+}
+
 // No leader lasts as long as the timeout.
 void time_out_across_terms(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
@@ -262,6 +289,7 @@ void run_transaction_trial(Trial& trial, Site& site) {
     }
     if (trial.goes_on()) commit_too_early(trial);
     if (trial.goes_on()) stall_a_commit(trial);
+    if (trial.goes_on()) refuse_a_marker(trial);
     if (trial.goes_on()) delay_a_commit_across_terms(trial);
     if (trial.goes_on()) interrupt_a_join(trial);
     if (trial.goes_on() && trial.rng.one_in(2)) compact_transaction_topic(trial);

@@ -52,7 +52,10 @@ bool TransactionPartitions::try_to_mark(const Transaction& transaction, Partitio
         marker.reset();
         append_marker(key, transaction.marker_producer(),
                       transaction.state == Transaction::State::COMMITTING);
-        if (range->partition->is_closed() || lacks_marker(transaction, key)) return false;
+        if (range->partition->is_closed()) return false;
+        const bool is_refused = lacks_marker(transaction, key);
+        MORTAR_SOMETIMES(is_refused, "transaction: a marker is refused");
+        if (is_refused) return false;
     }
     const Sequence latest = range->partition->transactions().last_marker();
     marker = std::min(marker.value_or(latest), latest);

@@ -58,8 +58,8 @@ class ReadAheadTest : public sim::SimFixture {
 
     sim::SimNode& node = world.add_node("n");
     Env env = node.env();
-    testing::FetchSource other_node{world, env, FETCH_BYTES,
-                                    [this](const peer::Fetch& request) { return respond(request); }};
+    testing::FetchSource other_node{
+        world, env, FETCH_BYTES, [this](const peer::Fetch& request) { return respond(request); }};
     PeerRequests& requests = other_node.requests();
     CopySource source{SOURCE, LeaderEpoch(1), {}};
     std::map<Sequence, ByteVector> records;

@@ -266,7 +266,8 @@ Result<void> Broker::listen() {
             MORTAR_TRY(listen_on(nets.websocket, config.listen_ws)));
     }
     for (const KafkaListenerConfig& each : all_kafka_listeners(config)) {
-        std::unique_ptr<Listener> listener = MORTAR_TRY(listen_on(nets.kafka, each.listen));
+        Net* const net = nets.kafka.contains(each.name) ? nets.kafka.at(each.name) : nullptr;
+        std::unique_ptr<Listener> listener = MORTAR_TRY(listen_on(net, each.listen));
         const std::string bound = bound_address(each.listen, listener->port());
         parts_->kafka_ports.push_back(
             {each.name, advertised_kafka_address(config, each, bound), std::move(listener)});
@@ -657,6 +658,10 @@ void Broker::stop_playing(Fiber& fiber) {
 
 void Broker::set_token_digests(std::vector<Sha256Digest> digests) {
     parts_->auth.token_digests = std::move(digests);
+    parts_->end_revoked_connections();
+}
+
+void Broker::end_untrusted_connections() {
     parts_->end_revoked_connections();
 }
 

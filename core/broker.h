@@ -14,6 +14,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 
@@ -64,7 +65,7 @@ struct BrokerOptions {
         Net* websocket = nullptr;
         Net* admin = nullptr;
         Net* peer = nullptr;
-        Net* kafka = nullptr;
+        std::map<std::string, Net*> kafka = {};  // by the name of the listener
     };
     Nets nets{};
     std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
@@ -100,6 +101,8 @@ class Broker : public AdminState {
     // Once ready. Connections whose token is not among them any more are closed.
     void set_token_digests(std::vector<Sha256Digest> digests);
     std::size_t token_digest_count() const;
+    // Once ready, after the authorities of client certificates were replaced.
+    void end_untrusted_connections();
     // What is committed and how far groups are, for checkers; once ready.
     const Catalog& catalog() const;
     // Nothing while this node does not lead.

@@ -4,12 +4,13 @@
 //           simulator; close(2) in the real world). Bytes passed in are borrowed until the call returns.
 // Errors:   TIMED_OUT, CONNECTION_CLOSED (closed by us, reset by the peer), CONNECTION_REFUSED, ADDRESS_IN_USE,
 //           ADDRESS_INVALID, PERMISSION_DENIED, LIMIT_REACHED (descriptors), CANCELLED.
-// Suspends: accept (also until there is a descriptor for the connection), connect, read, write, write_some.
+// Suspends: accept (also until there is a descriptor for the connection), connect, read, write, write_some, identify.
 // Use:      at most one fiber reads and one writes a Conn at a time.
 // Source:   design 2.
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -17,6 +18,13 @@
 #include "core/env/scheduler.h"
 
 namespace mortar {
+
+// What the TLS certificate of a client says about it.
+struct ClientIdentity {
+    bool has_certificate = false;
+    std::optional<std::string> user = {};
+    std::string why_no_user = {};  // for the log; empty if the port asks for no certificate
+};
 
 class Conn {
   public:
@@ -34,6 +42,12 @@ class Conn {
     // Ends both directions; a fiber that waits in read or write gets CONNECTION_CLOSED. Idempotent; does not suspend.
     virtual void close() = 0;
     virtual std::string peer_address() const = 0;  // host:port
+    // If the port asks for client certificates, it completes the handshake first.
+    virtual Result<ClientIdentity> identify(Fiber& /*fiber*/, MonoTime /*deadline*/) {
+        return ClientIdentity{};
+    }
+    // False once the port no longer trusts the authority of the client's certificate.
+    virtual bool is_still_trusted() const { return true; }
 };
 
 class Listener {

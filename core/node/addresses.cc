@@ -41,6 +41,9 @@ std::vector<KafkaListenerConfig> all_kafka_listeners(const Config& config) {
     std::vector<KafkaListenerConfig> listeners = config.kafka_listeners;
     listeners.insert(listeners.begin(),
                      KafkaListenerConfig{"", config.listen_kafka, config.advertise_kafka});
+    for (KafkaListenerConfig& listener : listeners) {
+        if (listener.client_auth.empty()) listener.client_auth = config.kafka_client_auth;
+    }
     return listeners;
 }
 

@@ -16,6 +16,7 @@ std::string advertised_address(const Config& config, const std::string& bound);
 std::string advertised_kafka_address(const Config& config, const KafkaListenerConfig& listener,
                                      const std::string& bound);
 // listen_kafka, which has no name, and then kafka_listeners. None if listen_kafka is off.
+// A listener without a client_auth of its own gets kafka_client_auth.
 std::vector<KafkaListenerConfig> all_kafka_listeners(const Config& config);
 // What an error calls it.
 std::string setting_of(const KafkaListenerConfig& listener);

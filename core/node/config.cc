@@ -11,6 +11,7 @@
 #include "core/node/config_checks.h"
 #include "core/node/memory_budgets.h"
 #include "core/node/override_value.h"
+#include "core/node/super_users.h"
 
 namespace mortar {
 namespace {
@@ -285,7 +286,39 @@ Result<void> take_advertise_kafka(Config& config, const JsonValue& value) {
     return {};
 }
 
-constexpr std::string_view KAFKA_LISTENER_KEYS[] = {"name", "listen", "advertise"};
+Result<std::string> take_client_auth(std::string_view key, const JsonValue& value) {
+    constexpr std::string_view ALLOWED = "none, requested, required";
+    std::string mode = MORTAR_TRY(take_string(key, value, ALLOWED));
+    if (mode == "none" || mode == "requested" || mode == "required") return mode;
+    return refused(key, value, "is not a mode", ALLOWED);
+}
+Result<void> take_kafka_client_auth(Config& config, const JsonValue& value) {
+    config.kafka_client_auth = MORTAR_TRY(take_client_auth("kafka_client_auth", value));
+    return {};
+}
+
+// The rules are parsed with the certificates, outside core.
+Result<void> take_mapping_rules(Config& config, const JsonValue& value) {
+    constexpr std::string_view KEY = "kafka_principal_mapping_rules";
+    constexpr std::string_view ALLOWED = "Kafka's ssl.principal.mapping.rules, as one string";
+    config.kafka_principal_mapping_rules = MORTAR_TRY(take_string(KEY, value, ALLOWED));
+    if (value.text.empty()) return refused(KEY, value, "is empty", ALLOWED);
+    return {};
+}
+
+Result<void> take_super_users(Config& config, const JsonValue& value) {
+    const std::string text = MORTAR_TRY(
+        take_string("kafka_super_users", value, R"(one string, such as "User:a;User:CN=b,O=c")"));
+    Result<std::vector<std::string>> names = parse_super_users(text);
+    if (!names.ok()) return invalid("kafka_super_users: " + names.error().detail);
+    config.kafka_super_users = std::move(*names);
+    return {};
+}
+void print_super_users(JsonWriter& writer, const Config& config) {
+    writer.string(super_users_text(config.kafka_super_users));
+}
+
+constexpr std::string_view KAFKA_LISTENER_KEYS[] = {"name", "listen", "advertise", "client_auth"};
 
 Result<std::string> take_listener_name(const std::string& where, const JsonValue& value) {
     constexpr std::string_view ALLOWED = "1 to 32 ASCII letters, digits, '_' and '-'";
@@ -304,7 +337,7 @@ Result<std::string> take_listener_name(const std::string& where, const JsonValue
 
 Result<KafkaListenerConfig> take_kafka_listener(const std::string& where, const JsonValue& value) {
     if (!value.is(Kind::OBJECT))
-        return wrong_type(where, value, R"({"name", "listen", "advertise"?})");
+        return wrong_type(where, value, R"({"name", "listen", "advertise"?, "client_auth"?})");
     KafkaListenerConfig listener;
     for (std::size_t i = 0; i < value.keys.size(); ++i) {
         const std::string& key = value.keys[i];
@@ -315,6 +348,8 @@ Result<KafkaListenerConfig> take_kafka_listener(const std::string& where, const 
             listener.listen = MORTAR_TRY(take_address(name, value.items[i], false));
         } else if (key == "advertise") {
             listener.advertise = MORTAR_TRY(take_address(name, value.items[i], true));
+        } else if (key == "client_auth") {
+            listener.client_auth = MORTAR_TRY(take_client_auth(name, value.items[i]));
         } else {
             return unknown_key(where + ".", key, KAFKA_LISTENER_KEYS);
         }
@@ -326,7 +361,7 @@ Result<KafkaListenerConfig> take_kafka_listener(const std::string& where, const 
 
 Result<void> take_kafka_listeners(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED =
-        R"(an array of up to 8 entries {"name", "listen", "advertise"?})";
+        R"(an array of up to 8 entries {"name", "listen", "advertise"?, "client_auth"?})";
     if (!value.is(Kind::ARRAY)) return wrong_type("kafka_listeners", value, ALLOWED);
     if (value.items.size() > KAFKA_LISTENER_COUNT_MAX)
         return refused("kafka_listeners", value, "has too many entries", ALLOWED);
@@ -352,6 +387,7 @@ void print_kafka_listeners(JsonWriter& writer, const Config& config) {
             .key("listen")
             .string(listener.listen);
         if (!listener.advertise.empty()) writer.key("advertise").string(listener.advertise);
+        if (!listener.client_auth.empty()) writer.key("client_auth").string(listener.client_auth);
         writer.end_object();
     }
     writer.end_array();
@@ -441,7 +477,11 @@ constexpr std::string_view KAFKA_LISTENERS_SCHEMA =
     R"({"type":"array","maxItems":8,)"
     R"("items":{"type":"object","required":["name","listen"],"additionalProperties":false,)"
     R"("properties":{"name":{"type":"string","pattern":"^[0-9A-Za-z_-]{1,32}$"},)"
-    R"("listen":{"type":"string"},"advertise":{"type":"string"}}}})";
+    R"("listen":{"type":"string"},"advertise":{"type":"string"},)"
+    R"("client_auth":{"enum":["none","requested","required"]}}}})";
+constexpr std::string_view CLIENT_AUTH_SCHEMA = R"({"enum":["none","requested","required"]})";
+constexpr std::string_view RULES_SCHEMA = R"({"type":"string","minLength":1})";
+constexpr std::string_view SUPER_USERS_SCHEMA = R"({"type":"string"})";
 constexpr std::string_view PRIORITY_SCHEMA =
     R"({"type":"array","minItems":1,"maxItems":3,"uniqueItems":true,)"
     R"("items":{"type":"integer","minimum":0,"maximum":65535}})";
@@ -598,10 +638,10 @@ constexpr Key KEYS[] = {
                                     "address at which Kafka clients reach this node; default: "
                                     "listen_kafka, on this node's host",
                                     print_text<&Config::advertise_kafka>, ADDRESS_SCHEMA, false),
-    plain_key<take_kafka_listeners>(
-        "kafka_listeners",
-        "up to 8 further Kafka ports, each with name, listen and optionally advertise",
-        print_kafka_listeners, KAFKA_LISTENERS_SCHEMA, false),
+    plain_key<take_kafka_listeners>("kafka_listeners",
+                                    "up to 8 further Kafka ports, each with name, listen and "
+                                    "optionally advertise and client_auth",
+                                    print_kafka_listeners, KAFKA_LISTENERS_SCHEMA, false),
     flag_key<&Config::kafka_auto_create_topics>(
         "kafka_auto_create_topics", "Kafka clients create a topic by using it, true or false"),
     number_key<&Config::kafka_default_partitions>(
@@ -634,6 +674,21 @@ constexpr Key KEYS[] = {
         "kafka_transactional_id_expiration_ms",
         "an unused transactional id is deleted after this time, 1000..2147483647",
         "1000..2147483647", 1000, INT32_MAX),
+    plain_key<take_kafka_client_auth>(
+        "kafka_client_auth",
+        "whether Kafka clients show a TLS certificate: none, requested or required; default: none",
+        print_text<&Config::kafka_client_auth>, CLIENT_AUTH_SCHEMA, false),
+    path_key<&Config::kafka_client_ca_file>(
+        "kafka_client_ca_file", "the authorities that sign those certificates (PEM)", false),
+    plain_key<take_mapping_rules>(
+        "kafka_principal_mapping_rules",
+        "how a certificate's subject becomes a user, as Kafka's ssl.principal.mapping.rules; "
+        "default: DEFAULT",
+        print_text<&Config::kafka_principal_mapping_rules>, RULES_SCHEMA, false),
+    plain_key<take_super_users>(
+        "kafka_super_users",
+        "up to 64 Kafka users that no ACL limits, as Kafka's super.users: User:a;User:CN=b,O=c",
+        print_super_users, SUPER_USERS_SCHEMA, false),
     address_key<&Config::listen_admin>("listen_admin", "address of the admin HTTP server"),
     flag_key<&Config::admin_requires_token>("admin_requires_token",
                                             "/stats and /metrics need a token, true or false"),

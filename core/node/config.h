@@ -29,7 +29,10 @@ struct PeerConfig {
 struct KafkaListenerConfig {
     std::string name;
     std::string listen;
-    std::string advertise;  // empty = derived
+    std::string advertise;         // empty = derived
+    std::string client_auth = {};  // empty = kafka_client_auth
+
+    bool asks_for_certificates() const { return !client_auth.empty() && client_auth != "none"; }
     bool operator==(const KafkaListenerConfig&) const = default;
 };
 inline constexpr std::size_t KAFKA_LISTENER_COUNT_MAX = 8;
@@ -66,6 +69,10 @@ struct Config {
     std::uint32_t kafka_consumer_heartbeat_interval_ms = 5000;
     std::uint32_t kafka_transaction_timeout_ms_max = 3'600'000;
     std::uint32_t kafka_transactional_id_expiration_ms = 604'800'000;
+    std::string kafka_client_auth;  // none, requested or required; empty = none
+    std::string kafka_client_ca_file;
+    std::string kafka_principal_mapping_rules;   // empty = DEFAULT
+    std::vector<std::string> kafka_super_users;  // without "User:"
     std::string listen_admin = "127.0.0.1:7190";
     std::vector<std::string> ws_origins = {"http://localhost:*", "https://localhost:*",
                                            "http://127.0.0.1:*", "https://127.0.0.1:*"};

@@ -69,6 +69,30 @@ Result<void> check_tls(const Config& config) {
     return {};
 }
 
+Result<void> check_client_auth(const Config& config) {
+    const std::vector<KafkaListenerConfig> listeners = all_kafka_listeners(config);
+    if (listeners.empty() && !config.kafka_client_auth.empty() &&
+        config.kafka_client_auth != "none")
+        return conflict("kafka_client_auth applies to listen_kafka, which is off");
+    const auto asking =
+        std::ranges::find_if(listeners, &KafkaListenerConfig::asks_for_certificates);
+    if (asking == listeners.end()) {
+        const bool is_prepared =
+            !config.kafka_client_ca_file.empty() || !config.kafka_principal_mapping_rules.empty();
+        if (!is_prepared || !config.kafka_client_auth.empty()) return {};
+        return conflict(
+            "kafka_client_auth is missing, so kafka_client_ca_file and "
+            "kafka_principal_mapping_rules have no effect; allowed: none, requested, required");
+    }
+    const std::string needs = "the client certificates on " + setting_of(*asking) + " need ";
+    if (config.tls_cert_file.empty())
+        return conflict("tls_cert_file is missing, and " + needs + "it");
+    if (config.tls_kafka == "off") return conflict("tls_kafka is off, and " + needs + "TLS");
+    if (config.kafka_client_ca_file.empty())
+        return conflict("kafka_client_ca_file is missing, and " + needs + "it");
+    return {};
+}
+
 Result<void> check_peers(const Config& config) {
     const auto is_peer = [&config](NodeId node_id) {
         return std::any_of(config.peers.begin(), config.peers.end(),
@@ -113,7 +137,8 @@ void fill_peers(Config& config) {
 Result<void> check_across_keys(const Config& config) {
     MORTAR_TRY(check_peers(config));
     MORTAR_TRY(check_listeners(config));
-    return check_tls(config);
+    MORTAR_TRY(check_tls(config));
+    return check_client_auth(config);
 }
 
 }  // namespace mortar

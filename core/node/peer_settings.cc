@@ -2,14 +2,28 @@
 
 #include <algorithm>
 
+#include "core/base/hash.h"
+
 namespace mortar {
+namespace {
+
+constexpr std::size_t SETTING_BYTES_MAX = 256;
+constexpr std::string_view UNSET_VALUE = R"("")";
+
+std::string compared_text(std::string value) {
+    if (value.size() <= SETTING_BYTES_MAX) return value;
+    return "sha256:" + to_hex(sha256(as_byte_span(value)));
+}
+
+}  // namespace
 
 PeerSettings::PeerSettings(Log& log, const Config& config, peer::PeerHandler& next)
     : log_(log), next_(next) {
     for (const char* key : {"leader_priority", "partition_default_count", "delivery_max_attempts",
                             "delivery_lease_ms", "poll_max_wait_ms", "credit_initial_count",
-                            "group_members_max", "admin_requires_token"})
-        own_[key] = config_value_text(config, key);
+                            "group_members_max", "admin_requires_token", "kafka_client_auth",
+                            "kafka_principal_mapping_rules", "kafka_super_users"})
+        own_[key] = compared_text(config_value_text(config, key));
 }
 
 bool PeerSettings::has_same_priority(NodeId node) const {
@@ -21,8 +35,10 @@ void PeerSettings::on_channel_up(peer::PeerChannel& channel) {
     if (channel.is_dialed() && channel.lane() == peer::Lane::CONTROL &&
         channel.version() >= peer::PEER_VERSION_OF_STAMPS) {
         std::string text;
-        for (const auto& [key, value] : own_)
-            text.append(key).append("=").append(value).append("\n");
+        // Of two nodes, the one that lacks an optional key reports the difference.
+        for (const auto& [key, value] : own_) {
+            if (value != UNSET_VALUE) text.append(key).append("=").append(value).append("\n");
+        }
         channel.send_message(peer::Settings{as_byte_span(text)});
     }
     next_.on_channel_up(channel);
@@ -37,7 +53,6 @@ Result<void> PeerSettings::on_frame(Fiber& fiber, peer::PeerChannel& channel, pe
 
 // A later release may send more keys.
 void PeerSettings::compare(NodeId node, std::string_view text) {
-    constexpr std::size_t VALUE_BYTES_MAX = 256;
     Values differences;
     while (!text.empty()) {
         const std::string_view line = text.substr(0, text.find('\n'));
@@ -45,7 +60,7 @@ void PeerSettings::compare(NodeId node, std::string_view text) {
         const std::size_t equals = line.find('=');
         const auto own = own_.find(line.substr(0, equals));
         if (equals == std::string_view::npos || own == own_.end()) continue;
-        const std::string_view value = line.substr(equals + 1, VALUE_BYTES_MAX);
+        const std::string_view value = line.substr(equals + 1, SETTING_BYTES_MAX);
         if (value != own->second) differences[own->first] = value;
     }
     if (std::exchange(differences_[node], differences) == differences) return;

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <sstream>
 
+#include "io-real/tls/client_authorities.h"
 #include "io-real/tls/openssl.h"
 #include "io-real/tls/own_chain.h"
 #include "io-real/tls/pem_file.h"
@@ -65,6 +66,7 @@ Result<std::shared_ptr<const Context>> Context::load(const ContextOptions& optio
     SSL_CTX_set_options(
         ssl, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS);
+    // No session is resumed, so every connection's certificate is verified with the current authorities.
     SSL_CTX_set_session_cache_mode(ssl, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_num_tickets(ssl, 0);
     SSL_CTX_set_ciphersuites(ssl, CIPHER_SUITES);
@@ -76,6 +78,8 @@ Result<std::shared_ptr<const Context>> Context::load(const ContextOptions& optio
         return bad_file("cannot read certificates (PEM) from " + options.ca_file,
                         explain_pem_file(options.ca_file, PemContent::CERTIFICATES, take_reason()));
     }
+    if (!options.client_ca_file.empty())
+        context->client_authorities_ = MORTAR_TRY(ClientAuthorities::load(options.client_ca_file));
     if (!options.cert_file.empty())
         context->expires_unix_s_ = first_expiry(verify_own_chain(*context, Usage::SERVER));
     return std::shared_ptr<const Context>(context);

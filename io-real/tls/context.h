@@ -13,11 +13,14 @@ struct ssl_ctx_st;
 
 namespace mortar::tls {
 
+class ClientAuthorities;
+
 struct ContextOptions {
     std::string ca_file = {};    // PEM; empty: the system's authorities
     std::string cert_file = {};  // PEM, with intermediate certificates; empty: it only dials
     std::string key_file = {};
     bool verifies_servers = true;
+    std::string client_ca_file = {};  // PEM; empty: no port asks its clients for certificates
 };
 
 class Context {
@@ -25,6 +28,8 @@ class Context {
     static Result<std::shared_ptr<const Context>> load(const ContextOptions& options);
 
     ssl_ctx_st* get() const { return ssl_.get(); }
+    // Null without a client_ca_file.
+    const ClientAuthorities* client_authorities() const { return client_authorities_.get(); }
     bool verifies_servers() const { return verifies_servers_; }
     // It relies on the system's authorities, and there are none.
     bool lacks_authorities() const { return lacks_authorities_; }
@@ -35,6 +40,7 @@ class Context {
     Result<void> load_identity(const ContextOptions& options) const;
 
     std::shared_ptr<ssl_ctx_st> ssl_;
+    std::shared_ptr<const ClientAuthorities> client_authorities_;
     bool verifies_servers_ = true;
     bool lacks_authorities_ = false;
     std::uint64_t expires_unix_s_ = 0;

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "io-real/tls/client_authorities.h"
 #include "io-real/tls/dialer.h"
 #include "io-real/tls/stream.h"
 
@@ -17,6 +18,14 @@ constexpr std::int64_t PAUSE_PER_STEP_TIME = 2;
 constexpr Duration STEP_PAUSE_MAX = milliseconds(50);
 constexpr Duration REFUSAL_REPORT_INTERVAL = seconds(1);
 constexpr Duration REFUSAL_LINGER = seconds(1);
+constexpr const char* NO_CERTIFICATE =
+    "it sent no certificate: it has none, or none whose issuer is a trusted authority";
+
+bool lacks_certificate(const Error& error) {
+    const char* const reason =
+        ERR_reason_error_string(ERR_PACK(ERR_LIB_SSL, 0, SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE));
+    return reason != nullptr && error.detail.ends_with(reason);
+}
 
 }  // namespace
 
@@ -46,6 +55,21 @@ class ServerNet::AcceptedConn final : public Conn {
     void shutdown_write() override { (is_open_ ? current() : *socket_).shutdown_write(); }
     void close() override { current().close(); }
     std::string peer_address() const override { return socket_->peer_address(); }
+    Result<ClientIdentity> identify(Fiber& fiber, MonoTime deadline) override {
+        if (!net_.policy_.user_of_subject) return ClientIdentity{};
+        MORTAR_TRY(open_once(fiber, deadline));
+        if (stream_ == nullptr) return ClientIdentity{.why_no_user = "it did not use TLS"};
+        if (verdict_.anchor.empty()) return ClientIdentity{.why_no_user = NO_CERTIFICATE};
+        Result<std::string> user = net_.policy_.user_of_subject(verdict_.subject);
+        if (user.ok()) return ClientIdentity{true, std::move(*user)};
+        return ClientIdentity{true, std::nullopt,
+                              "its certificate " + quoted_name(verdict_.subject) +
+                                  " names no user: " + user.error().detail};
+    }
+    bool is_still_trusted() const override {
+        return verdict_.anchor.empty() ||
+               net_.context_->client_authorities()->has_anchor(verdict_.anchor);
+    }
 
   private:
     Conn& current() const { return stream_ != nullptr ? *stream_ : *socket_; }
@@ -71,7 +95,7 @@ class ServerNet::AcceptedConn final : public Conn {
         if (MORTAR_TRY(socket_->read(fiber, first, deadline)) == 0)
             return make_error(ErrorCode::CONNECTION_CLOSED, "closed before the first byte");
         if (first.front() == HANDSHAKE_RECORD) return accept_tls(fiber, first, deadline);
-        if (net_.policy_.allows_plain) {
+        if (net_.policy_.allows_plain && !net_.policy_.requires_certificate) {
             first_byte_ = first.front();
             return {};
         }
@@ -89,12 +113,16 @@ class ServerNet::AcceptedConn final : public Conn {
         SSL_set_accept_state(ssl.get());
         if (!hosts.empty())
             SSL_set_verify(ssl.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+        if (net_.policy_.user_of_subject)
+            net_.context_->client_authorities()->ask(ssl.get(), net_.policy_.requires_certificate,
+                                                     verdict_);
         stream_ = std::make_unique<Stream>(socket_, std::move(ssl), received);
         Result<void> done = stream_->shake_hands(
             fiber, deadline, [&](Fiber& own, const std::function<void()>& step) {
                 return net_.run_paced(own, step, deadline);
             });
         if (done.is(ErrorCode::CONNECTION_REFUSED)) linger(fiber, deadline);
+        if (net_.policy_.user_of_subject) return judge_client(std::move(done));
         if (!done.ok() || hosts.empty()) return done;
         X509* const certificate = SSL_get0_peer_certificate(stream_->ssl());
         const auto is_named = [certificate](const std::string& host) {
@@ -103,6 +131,18 @@ class ServerNet::AcceptedConn final : public Conn {
         if (certificate != nullptr && std::ranges::any_of(hosts, is_named)) return {};
         return make_error(ErrorCode::CONNECTION_REFUSED,
                           "TLS: the certificate of the peer names no other node of this cluster");
+    }
+
+    Result<void> judge_client(Result<void> handshake) const {
+        const auto refuse = [](const std::string& why) {
+            return make_error(ErrorCode::CONNECTION_REFUSED, "TLS: " + why);
+        };
+        if (!verdict_.refusal.empty()) return refuse(verdict_.refusal);
+        if (!handshake.ok() && lacks_certificate(handshake.error()))
+            return refuse(std::string("the client is refused, because ") + NO_CERTIFICATE);
+        if (!handshake.ok() || is_still_trusted()) return handshake;
+        return refuse("the client certificate " + quoted_name(verdict_.subject) +
+                      " is refused: its authority was removed during the handshake");
     }
 
     // Closing with unread bytes would reset the connection before the client has read why.
@@ -118,6 +158,7 @@ class ServerNet::AcceptedConn final : public Conn {
 
     ServerNet& net_;
     std::shared_ptr<Conn> socket_;
+    ClientVerdict verdict_;
     std::unique_ptr<Stream> stream_;
     MonoTime open_by_;
     Mutex opening_;
@@ -169,10 +210,16 @@ Result<void> ServerNet::run_paced(Fiber& fiber, const std::function<void()>& ste
 
 void ServerNet::report_refusal(const std::string& peer, const Error& error) {
     const MonoTime now = env_.clock.now();
-    if (now < next_report_at_) return;
+    if (now < next_report_at_) {
+        ++unreported_count_;
+        return;
+    }
     next_report_at_ = now + REFUSAL_REPORT_INTERVAL;
     env_.log.warn("tls_refused",
-                  {{"port", policy_.name}, {"addr", peer}, {"reason", error.detail}});
+                  {{"port", policy_.name},
+                   {"addr", peer},
+                   {"reason", error.detail},
+                   {"not_logged", std::to_string(std::exchange(unreported_count_, 0))}});
 }
 
 }  // namespace mortar::tls

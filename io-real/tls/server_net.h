@@ -22,6 +22,9 @@ struct PortPolicy {
     std::vector<std::string> client_hosts = {};
     // Sent to a plain client before it is closed.
     ByteVector plain_refusal = {};
+    // If not null, TLS clients are asked for a certificate from the context's client authorities, and this maps its subject.
+    std::function<Result<std::string>(const std::string& subject)> user_of_subject = nullptr;
+    bool requires_certificate = false;  // with user_of_subject
 };
 
 class ServerNet final : public Net {
@@ -47,6 +50,7 @@ class ServerNet final : public Net {
     Mutex turn_;
     MonoTime next_step_at_;
     MonoTime next_report_at_;
+    std::uint64_t unreported_count_ = 0;
 };
 
 }  // namespace mortar::tls

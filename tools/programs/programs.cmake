@@ -27,6 +27,8 @@ mortar_program(mortarmqd ${MORTARMQD_SOURCES})
 mortar_compile_in_batches(mortarmqd 14)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
 target_link_libraries(mortarmqd PRIVATE mortar_console mortar_tools_common mortar_io_real mortar_command_line PkgConfig::SYSTEMD)
+# RE2's compiler flags would rule out the precompiled headers.
+target_link_libraries(mortarmqd PRIVATE $<LINK_ONLY:PkgConfig::RE2>)
 
 mortar_program(sim tools/programs/sim/main.cc tools/programs/sim/arguments.cc)
 mortar_compile_in_batches(sim 2)

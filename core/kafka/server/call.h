@@ -71,7 +71,7 @@ struct Call {
     // The nodes that are in sync, the leader first. Otherwise it closes the connection, so that the client asks another node.
     std::optional<std::vector<NodeId>> catch_up_or_close();
 
-    // Null unless the client is a SCRAM user.
+    // Null unless the client is a user, with a password or a certificate.
     const UserRights* user() const;
     bool has_right(Right right, std::string_view native_name) const;
     // Whether the client has a right that the request depends on until it ends. The `require` and `open` functions use it.

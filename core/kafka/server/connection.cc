@@ -15,6 +15,8 @@ namespace {
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
 constexpr Duration ANNOUNCED_OFFSETS_PATIENCE = seconds(2);
 constexpr const char* REVOKED_REASON = "its token was revoked, or its password changed or deleted";
+constexpr const char* UNTRUSTED_REASON =
+    "the authority of its certificate was removed from kafka_client_ca_file";
 constexpr const char* LOST_RIGHT_REASON =
     "a change of the ACLs has denied a request that was under way";
 
@@ -68,6 +70,8 @@ void Connection::abort() {
 void Connection::end_if_revoked() {
     if (login_.is_revoked()) {
         revocation_ = REVOKED_REASON;
+    } else if (!conn_->is_still_trusted()) {
+        revocation_ = UNTRUSTED_REASON;
     } else if (call_ != nullptr && watches_acls_ && call_->has_lost_right()) {
         revocation_ = LOST_RIGHT_REASON;
     } else {
@@ -107,6 +111,7 @@ Result<void> Connection::read_requests(Fiber& fiber) {
     const Clock& clock = node_.env.clock;
     RequestReader reader(*conn_, clock, shared_.frame_budget, shared_.frame_reserve,
                          shared_.budgets.skip_turns, RequestReader::Shortage::WAIT);
+    login_.on_identity(MORTAR_TRY(conn_->identify(fiber, login_deadline_)));
     while (!is_stopped_ && !fiber.is_cancelled()) {
         MORTAR_TRY(wait_for_room(fiber));
         const bool is_known = login_.is_authenticated();

@@ -33,7 +33,7 @@ class Connection {
     // Reads no further, and closes after the outstanding responses.
     void stop();
     void abort();
-    // Closes it if its token or password is revoked, or if its current request has lost a right that it depends on.
+    // Closes it if its token, its password or its certificate's authority is revoked, or if its current request has lost a right that it depends on.
     void end_if_revoked();
     // Nothing until its first request after the login.
     std::optional<ClientStatus> status() const;

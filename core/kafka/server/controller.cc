@@ -59,6 +59,7 @@ Result<TopicReceipt> carry_out(Fiber& fiber, const Term& term, MetadataLog& meta
 Controller::Controller(const NodeParts& node, const Config& config, const Terms& terms,
                        Brokers& brokers)
     : node_(node),
+      config_(config),
       self_(config.node_id),
       default_partition_count_(kafka_partition_count(config)),
       terms_(terms),
@@ -157,8 +158,9 @@ Result<CallOutcome> Controller::run_here(Fiber& fiber, const ControllerCall& cal
     if (std::holds_alternative<ReportLogEnd>(call))
         return CallOutcome{MutationId(node_.metadata.end().last.value), {self_}};
     const std::shared_ptr<Term> term = MORTAR_TRY(terms_.enter());
-    const Authorization authorization(
-        node_.metadata, fiber, [&] { return check_requester(node_.metadata, requester, call); });
+    const Authorization authorization(node_.metadata, fiber, [&] {
+        return check_requester(node_.metadata, config_, requester, call);
+    });
     const TopicReceipt topic =
         MORTAR_TRY(carry_out(fiber, *term, node_.metadata, call, default_partition_count_));
     CallOutcome outcome{node_.metadata.catalog().last_mutation(), {self_}, topic};

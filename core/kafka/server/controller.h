@@ -48,6 +48,7 @@ class Controller {
     Result<void> on_call(NodeId from, ByteSpan bytes);
 
     NodeParts node_;
+    const Config& config_;
     NodeId self_;
     std::uint16_t default_partition_count_;
     const Terms& terms_;

@@ -9,6 +9,7 @@ namespace {
 constexpr std::uint8_t OUTCOME_NUMBER = 0;
 constexpr std::uint8_t TOKEN_REQUESTER = 1;
 constexpr std::uint8_t USER_REQUESTER = 2;
+constexpr std::uint8_t CERTIFICATE_REQUESTER = 3;
 
 struct CallWriter {
     ByteWriter out;
@@ -56,6 +57,11 @@ struct CallWriter {
         put_name(out, user.peer);
         out.u8(static_cast<std::uint8_t>(user.function));
         put_name(out, as_string_view(user.stored_key));
+    }
+    void operator()(const CertificateRequester& user) {
+        out.u8(CERTIFICATE_REQUESTER);
+        put_name(out, user.name);
+        put_name(out, user.peer);
     }
 
     void operator()(const SettingChanges& changes) {
@@ -122,6 +128,8 @@ Result<Requester> read_requester(ByteReader& in) {
     if (in.remaining() == 0) return Requester();
     const std::uint8_t kind = in.u8();
     if (kind == TOKEN_REQUESTER) return Requester(TokenRequester{in.id<MutationId>()});
+    if (kind == CERTIFICATE_REQUESTER)
+        return Requester(CertificateRequester{take_name(in), take_name(in)});
     if (kind != USER_REQUESTER) return malformed_call();
     UserRequester user{take_name(in), take_name(in), HashFunction{in.u8()}, {}};
     ByteWriter(user.stored_key).bytes(as_byte_span(take_name(in)));

@@ -37,9 +37,14 @@ struct UserRequester {
     HashFunction function = HashFunction::SHA_256;
     ByteVector stored_key;  // of the credential with which it logged in
 };
+// The client's node has verified its certificate, and mapped the subject to this user.
+struct CertificateRequester {
+    std::string name;
+    std::string peer;  // its address
+};
 // The client for which a call is made. Nothing for a client without a named token or a user, and from an older release. It follows
 // the call, where older releases ignore it.
-using Requester = std::variant<std::monostate, TokenRequester, UserRequester>;
+using Requester = std::variant<std::monostate, TokenRequester, UserRequester, CertificateRequester>;
 
 // The lowest version of the peer protocol that has it.
 std::uint16_t peer_version_of(const ControllerCall& call);

@@ -3,6 +3,7 @@
 #include "core/base/hash.h"
 #include "core/fiber/deadline.h"
 #include "core/frontend/connection_limits.h"
+#include "core/kafka/protocol/shown_name.h"
 #include "core/kafka/server/user_rights.h"
 
 namespace mortar::kafka {
@@ -58,8 +59,23 @@ void list_features(std::uint16_t storage_format, ApiVersionsResponse& response) 
 
 }  // namespace
 
+void Login::on_identity(ClientIdentity identity) {
+    identity_ = std::move(identity);
+    // Even a node that needs no token does not take the holder of a certificate for anonymous.
+    if (identity_.has_certificate) principal_.reset();
+    if (!identity_.user) return;
+    const Result<void> valid = check_user_name(*identity_.user);
+    if (valid.ok()) {
+        principal_ = principal_of_user(node_.metadata, node_.config, *identity_.user, peer_);
+    } else {
+        identity_.why_no_user = "the certificate maps to the name '" + shown_name(*identity_.user) +
+                                "', but " + valid.error().detail;
+        identity_.user.reset();
+    }
+}
+
 bool Login::is_revoked() const {
-    if (!principal_) return false;
+    if (!principal_ || identity_.user) return false;
     if (scram_ != nullptr) return !scram_->is_current(node_.catalog().users());
     return !is_still_accepted(auth_, *principal_);
 }
@@ -69,12 +85,17 @@ Result<ConnectedCaller*> Login::access(std::string_view client_id) {
     if (is_undecided_)
         return make_error(ErrorCode::NOT_AUTHENTICATED,
                           "this node does not know the token, and could not ask the leader");
+    if (!principal_ && !identity_.why_no_user.empty())
+        return make_error(ErrorCode::NOT_AUTHENTICATED,
+                          "the client did not use SASL, and " + identity_.why_no_user);
     if (!principal_)
         return make_error(
             ErrorCode::NOT_AUTHENTICATED,
             "a token is needed: use SASL/PLAIN with the token as the password, or SASL/SCRAM");
     step_ = Step::DONE;
-    if (scram_ != nullptr) {
+    if (identity_.user) {
+        requester_ = CertificateRequester{*identity_.user, peer_};
+    } else if (scram_ != nullptr) {
         requester_ = UserRequester{scram_->user(), peer_, scram_->function(),
                                    scram_->credential().stored_key};
     } else if (principal_->permissions != nullptr) {
@@ -128,6 +149,8 @@ SaslHandshakeResponse Login::on_handshake(std::int16_t version,
         scram_ = std::make_unique<ScramExchange>(HashFunction::SHA_256);
     if (request.mechanism == SCRAM_SHA_512)
         scram_ = std::make_unique<ScramExchange>(HashFunction::SHA_512);
+    // As on Kafka's SASL_SSL listeners, SASL alone says who the client is.
+    identity_ = {};
     principal_.reset();
     step_ = version == 0 ? Step::BARE_MESSAGE : Step::MESSAGE;
     return {Code::NONE, mechanisms};
@@ -164,7 +187,7 @@ Result<std::string> Login::on_scram_message(std::string_view text) {
     if (scram_->has_challenged()) {
         step_ = Step::DONE;
         std::string reply = MORTAR_TRY(scram_->verify(text, node_.catalog().users()));
-        principal_ = principal_of_user(node_.metadata, scram_->user(), peer_);
+        principal_ = principal_of_user(node_.metadata, node_.config, scram_->user(), peer_);
         return reply;
     }
     if (!node_.catalog().features().kafka_users)

@@ -1,5 +1,5 @@
 // Login serves what a connection may ask before it is authenticated: ApiVersions, SASL/PLAIN with a token as the password,
-// and SASL/SCRAM for users.
+// and SASL/SCRAM for users. A client that uses no SASL is the user that its TLS certificate names, if it has one.
 // Errors:   any error closes the connection. With AUTH_FAILED, the response is sent first.
 // Suspends: what takes Fiber&.
 #pragma once
@@ -18,6 +18,8 @@ class Login {
     Login(Node& node, const ClientAuth& auth, std::string peer)
         : node_(node), auth_(auth), peer_(std::move(peer)), principal_(authenticate(auth, {})) {}
 
+    // Before the first request.
+    void on_identity(ClientIdentity identity);
     bool is_authenticated() const { return principal_.has_value(); }
     // Null until the first request after the login.
     const ConnectedCaller* granted_access() const { return access_ ? &*access_ : nullptr; }
@@ -49,6 +51,7 @@ class Login {
     Step step_ = Step::HANDSHAKE;
     bool is_undecided_ = false;  // the login has ended, but its token could not be checked
     std::unique_ptr<ScramExchange> scram_;  // null with PLAIN
+    ClientIdentity identity_;               // empty once SASL has begun
     std::optional<Principal> principal_;
     std::optional<ConnectedCaller> access_;
     Requester requester_;

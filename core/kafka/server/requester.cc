@@ -43,22 +43,29 @@ struct CallRights {
 
 }  // namespace
 
-Result<void> check_requester(const MetadataLog& metadata, const Requester& requester,
-                             const ControllerCall& call) {
+Result<void> check_requester(const MetadataLog& metadata, const Config& config,
+                             const Requester& requester, const ControllerCall& call) {
     const Catalog& catalog = metadata.catalog();
     // A token's permissions never change, so the check of its own node still holds.
     if (const auto* token = std::get_if<TokenRequester>(&requester)) {
         if (catalog.tokens().find(token->token_id) != nullptr) return {};
         return make_error(ErrorCode::NOT_AUTHORIZED, "the token was revoked");
     }
+    const auto check_acls = [&](const std::string& name, const std::string& peer) -> Result<void> {
+        const Principal principal = principal_of_user(metadata, config, name, peer);
+        if (std::visit(CallRights{*principal.permissions, catalog}, call)) return {};
+        return make_error(ErrorCode::NOT_AUTHORIZED,
+                          "the user's ACLs no longer allow this change, and the leader's "
+                          "kafka_super_users does not name it");
+    };
+    if (const auto* certified = std::get_if<CertificateRequester>(&requester))
+        return check_acls(certified->name, certified->peer);
     const auto* user = std::get_if<UserRequester>(&requester);
     if (user == nullptr) return {};
     const ScramCredential* credential = catalog.users().find(user->name, user->function);
     if (credential == nullptr || credential->stored_key != user->stored_key)
         return make_error(ErrorCode::NOT_AUTHORIZED, "the user's password was changed or deleted");
-    const Principal principal = principal_of_user(metadata, user->name, user->peer);
-    if (std::visit(CallRights{*principal.permissions, catalog}, call)) return {};
-    return make_error(ErrorCode::NOT_AUTHORIZED, "the user's ACLs no longer allow this change");
+    return check_acls(user->name, user->peer);
 }
 
 }  // namespace mortar::kafka

@@ -17,7 +17,7 @@ class Server {
     void serve(Fiber& fiber, Listener& listener, std::string_view name);
     // Sends the outstanding responses, and closes all connections.
     void drain(Fiber& fiber);
-    // After each change of the tokens, users or ACLs.
+    // After each change of the tokens, users, ACLs or trusted authorities.
     void on_rights_changed();
     // Merges its clients into a page of the native ones.
     void add_clients(const ClientFilter& filter, std::vector<ClientStatus>& page) const;

@@ -1,6 +1,7 @@
 #include "core/kafka/server/transaction_access.h"
 
 #include "core/kafka/groups/group_rights.h"
+#include "core/kafka/server/user_rights.h"
 
 namespace mortar::kafka {
 namespace {
@@ -40,6 +41,7 @@ bool may_share_id(const Call& call, Right right, std::string_view id, std::uint6
         const Permissions& other = owner->second.grant.permissions;
         return covers_a_pattern_of(*own, other) || covers_a_pattern_of(other, *own);
     }
+    if (is_certificate_user_id(owner_id)) return false;
     // The ids of a revoked token or a deleted user are free.
     return owner_id != 0 && std::ranges::none_of(catalog.users().all(), [&](const auto& user) {
                return user.second.user_id.value == owner_id;

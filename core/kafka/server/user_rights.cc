@@ -7,6 +7,17 @@
 namespace mortar::kafka {
 namespace {
 
+// The ids of tokens and of users with a password count mutations, and never get this far.
+constexpr std::uint64_t CERTIFICATE_USER_ID_BIT = std::uint64_t{1} << 63;
+
+// It is stored with groups and transactional ids, so it is the same on every node and in every release.
+MutationId id_of_user(const UserTable& users, const std::string& name) {
+    if (const auto found = users.all().find(name); found != users.all().end())
+        return found->second.user_id;
+    const Sha256Digest digest = sha256(as_byte_span(name));
+    return MutationId(load_be<std::uint64_t>(digest.data()) | CERTIFICATE_USER_ID_BIT);
+}
+
 // A listener on an IPv6 address sees an IPv4 client as [::ffff:192.0.2.1].
 std::string_view acl_host_of(std::string_view peer) {
     constexpr std::string_view MAPPED = "[::ffff:";
@@ -37,15 +48,29 @@ class AclRights final : public UserRights {
     std::string host_;
 };
 
+class SuperUserRights final : public UserRights {
+  public:
+    bool allows(Right, ResourceKind, std::string_view) const override { return true; }
+    bool may_publish_somewhere() const override { return true; }
+};
+
 }  // namespace
 
-Principal principal_of_user(const MetadataLog& metadata, const std::string& user,
-                            std::string_view peer) {
-    const Permissions permissions{
-        .user = std::make_shared<AclRights>(metadata, user, acl_host_of(peer))};
+Principal principal_of_user(const MetadataLog& metadata, const Config& config,
+                            const std::string& user, std::string_view peer) {
+    Permissions permissions;
+    if (std::ranges::count(config.kafka_super_users, user) > 0) {
+        permissions.user = std::make_shared<SuperUserRights>();
+    } else {
+        permissions.user = std::make_shared<AclRights>(metadata, user, acl_host_of(peer));
+    }
     return {std::string(USER_PRINCIPAL_PREFIX) + shown_name(user), std::nullopt,
-            metadata.catalog().users().all().at(user).user_id,
+            id_of_user(metadata.catalog().users(), user),
             std::make_shared<const Permissions>(permissions)};
+}
+
+bool is_certificate_user_id(std::uint64_t id) {
+    return (id & CERTIFICATE_USER_ID_BIT) != 0;
 }
 
 }  // namespace mortar::kafka

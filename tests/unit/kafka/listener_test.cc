@@ -1,8 +1,11 @@
 // The listener on three simulated nodes, where time is exact. Node 0 leads.
+#include <deque>
+
 #include "core/fiber/deadline.h"
 #include "core/kafka/protocol/requests.h"
 #include "tests/unit/cluster_world.h"
 #include "tests/unit/kafka/batches.h"
+#include "tests/unit/kafka/certifying_net.h"
 
 namespace mortar::kafka::listener_test {
 
@@ -273,6 +276,66 @@ class KafkaListener : public testing::ClusterWorld {
     Duration patience = seconds(12);  // well within the 20 s that a fetch may wait
     sim::SimNode& app = world.add_node("app");
 };
+
+// Only node 1, a follower, takes "local" for a super user.
+class KafkaCertificateLogin : public KafkaListener {
+  protected:
+    KafkaCertificateLogin() {
+        configure = [base = configure](std::size_t node, Config& config) {
+            base(node, config);
+            config.kafka_super_users = {"admin"};
+            if (node == 1) config.kafka_super_users.emplace_back("local");
+        };
+        kafka_net = [this](std::size_t node) {
+            return &nets.emplace_back(nodes.at(node)->env().net, certificates);
+        };
+        for (std::size_t i = 0; i < nodes.size(); ++i) {
+            kill(i);
+            restart(i);
+        }
+        EXPECT_TRUE(run_until([this] { return leader_of(1) == NodeId(0); }, seconds(60)));
+        world.run_for(seconds(5));
+    }
+
+    Client connect_as(Fiber& fiber, const std::string& user) {
+        certificates.next = {true, user};
+        Client client(fiber, app.env(), name(1));
+        pause(fiber, milliseconds(100));
+        return client;
+    }
+
+    testing::ClientCertificates certificates;
+    std::deque<testing::CertifyingNet> nets;
+};
+
+TEST_F(KafkaCertificateLogin, the_leader_checks_the_user_of_a_forwarded_change) {
+    run([&](Fiber& fiber) {
+        EXPECT_EQ(connect_as(fiber, "stranger").use_topic(), 0);
+        EXPECT_EQ(connect_as(fiber, "local").use_topic(), 0);
+        EXPECT_EQ(brokers[0]->catalog().find_topic("t"), nullptr);
+        EXPECT_EQ(connect_as(fiber, "admin").use_topic(), 4);
+    });
+}
+
+TEST_F(KafkaCertificateLogin, sasl_replaces_the_user_of_the_certificate) {
+    run([&](Fiber& fiber) {
+        Client client = connect_as(fiber, "stranger");
+        EXPECT_EQ(client.log_in(testing::TOKEN), Code::NONE);
+        EXPECT_EQ(client.use_topic(), 4);
+    });
+}
+
+TEST_F(KafkaCertificateLogin, a_connection_ends_when_its_authority_is_removed) {
+    run([&](Fiber& fiber) {
+        Client client = connect_as(fiber, "admin");
+        brokers[1]->end_untrusted_connections();
+        EXPECT_EQ(client.use_topic(), 4);
+        certificates.are_trusted = false;
+        brokers[1]->end_untrusted_connections();
+        EXPECT_TRUE(client.receive().failed());
+    });
+    EXPECT_EQ(count_lines("the authority of its certificate was removed"), 1U);
+}
 
 TEST_F(KafkaListener, a_follower_creates_a_topic_and_refers_producers_to_the_leader) {
     run([&](Fiber& fiber) {

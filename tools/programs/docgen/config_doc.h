@@ -43,7 +43,7 @@ inline std::string render_config_doc() {
 Generated from the table in `core/node/config.cc` by `config_doc > docs/configuration.md`; do not edit.
 
 `mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
-Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level and the client tokens can be
+Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level, the client tokens and the certificates can be
 [reloaded](operations.md#reload-tokens-and-the-log-level). `--check-config` validates the configuration and prints the effective values:
 
 ```console

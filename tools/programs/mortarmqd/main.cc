@@ -169,7 +169,7 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     if (config.allows_anonymous)
         env.log().warn("anonymous_clients",
                        {{"reason", "anyone who reaches a port has all rights"}});
-    mortar::TlsPorts tls(env.env(), certificates->context);
+    mortar::TlsPorts tls(env.env(), *certificates);
     std::optional<Result<void>> ended;
     {
         mortar::ThreadPool file_thread(env.scheduler(), 1);

@@ -20,7 +20,7 @@ void Reloader::run(Fiber& fiber, Broker& broker) {
         if (!std::exchange(is_requested_, false)) continue;
         const Result<void> config = reload_config(fiber);
         const Result<void> tokens = reload_tokens(fiber, broker);
-        const Result<void> certificates = reload_certificates(fiber);
+        const Result<void> certificates = reload_certificates(fiber, broker);
         report("certificates", certificates);
         report("log_level", config);
         report("tokens", tokens);
@@ -44,13 +44,14 @@ Result<void> Reloader::reload_tokens(Fiber& fiber, Broker& broker) {
     return {};
 }
 
-Result<void> Reloader::reload_certificates(Fiber& fiber) {
+Result<void> Reloader::reload_certificates(Fiber& fiber, Broker& broker) {
     const std::shared_ptr<const tls::Context> present = tls_.context();
     Result<LoadedTls> loaded = LoadedTls{};
     thread_.run(fiber, [&] { loaded = load_tls(running_, TlsLoad::RELOAD, present.get()); });
     if (!loaded.ok()) return loaded.error();
     loaded->log_warnings(env_.log());
     tls_.set_context(loaded->context);
+    broker.end_untrusted_connections();
     return {};
 }
 

@@ -30,7 +30,7 @@ class Reloader {
   private:
     Result<void> reload_tokens(Fiber& fiber, Broker& broker);
     Result<void> reload_config(Fiber& fiber);
-    Result<void> reload_certificates(Fiber& fiber);
+    Result<void> reload_certificates(Fiber& fiber, Broker& broker);
 
     RealEnv& env_;
     ThreadPool& thread_;

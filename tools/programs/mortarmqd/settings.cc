@@ -174,6 +174,7 @@ Result<Config> Settings::load() const {
     MORTAR_TRY(expand_path("tls_cert_file", config.tls_cert_file));
     MORTAR_TRY(expand_path("tls_key_file", config.tls_key_file));
     MORTAR_TRY(expand_path("tls_ca_file", config.tls_ca_file));
+    MORTAR_TRY(expand_path("kafka_client_ca_file", config.kafka_client_ca_file));
     return config;
 }
 

@@ -1,9 +1,12 @@
 #include "tools/programs/mortarmqd/tls_ports.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
+#include "core/node/addresses.h"
 #include "core/wire/codec.h"
+#include "io-real/tls/client_authorities.h"
 #include "io-real/tls/own_chain.h"
 #include "tools/programs/mortarmqd/certificate_check.h"
 
@@ -43,6 +46,14 @@ bool changes_authority_at_once(const tls::Context& running, const tls::Context& 
            !tls::verify_chain_by(running, next, tls::Usage::SERVER).is_trusted();
 }
 
+Result<std::shared_ptr<const PrincipalRules>> load_rules(const Config& config) {
+    const std::string& text = config.kafka_principal_mapping_rules;
+    Result<PrincipalRules> rules = PrincipalRules::parse(text.empty() ? "DEFAULT" : text);
+    if (rules.ok()) return std::make_shared<const PrincipalRules>(std::move(*rules));
+    return make_error(ErrorCode::INVALID_CONFIG,
+                      "kafka_principal_mapping_rules: " + rules.error().detail);
+}
+
 }  // namespace
 
 void LoadedTls::log_warnings(Log& log) const {
@@ -54,12 +65,19 @@ Result<LoadedTls> load_tls(const Config& config, TlsLoad load, const tls::Contex
     using Severity = CertificateProblem::Severity;
     if (config.tls_cert_file.empty()) return LoadedTls{};
     MORTAR_ASSERT((load == TlsLoad::RELOAD) == (running != nullptr));
-    const Result<std::shared_ptr<const tls::Context>> context =
-        tls::Context::load({config.tls_ca_file, config.tls_cert_file, config.tls_key_file});
+    const bool verifies_clients = std::ranges::any_of(all_kafka_listeners(config),
+                                                      &KafkaListenerConfig::asks_for_certificates);
+    tls::ContextOptions options{config.tls_ca_file, config.tls_cert_file, config.tls_key_file};
+    if (verifies_clients) options.client_ca_file = config.kafka_client_ca_file;
+    const Result<std::shared_ptr<const tls::Context>> context = tls::Context::load(options);
     if (!context.ok()) return make_error(ErrorCode::INVALID_CONFIG, context.error().detail);
     std::vector<CertificateProblem> present;
     if (running != nullptr) present = check_certificate(config, *running);
     LoadedTls loaded{*context, {}};
+    if (verifies_clients) {
+        loaded.warnings = (*context)->client_authorities()->warnings();
+        loaded.rules = MORTAR_TRY(load_rules(config));
+    }
     for (const CertificateProblem& problem : check_certificate(config, **context, running)) {
         const bool is_tolerated =
             load == TlsLoad::START ||
@@ -85,11 +103,26 @@ void TlsPorts::install(BrokerOptions& options) {
     options.nets.client =
         add(config.tls_client, {.name = "client", .plain_refusal = client_refusal()});
     options.nets.websocket = add(config.tls_ws, {.name = "ws", .plain_refusal = http_refusal()});
-    options.nets.kafka = add(config.tls_kafka, {.name = "kafka"});
+    install_kafka(options);
     options.nets.admin = add(config.tls_admin, {.name = "admin", .plain_refusal = http_refusal()});
     options.nets.peer =
         add(config.tls_peer, {.name = "peer", .client_hosts = other_nodes_hosts(config)});
     options.tls_expires_unix_s = [this] { return context_->expires_unix_s(); };
+}
+
+// Listeners with the same policy share a Net, and so its share of the event loop.
+void TlsPorts::install_kafka(BrokerOptions& options) {
+    std::map<std::string, Net*> by_client_auth;
+    for (const KafkaListenerConfig& listener : all_kafka_listeners(options.config)) {
+        tls::PortPolicy policy{.name = "kafka"};
+        if (listener.asks_for_certificates()) {
+            policy.user_of_subject = std::bind_front(&PrincipalRules::user_of, rules_);
+            policy.requires_certificate = listener.client_auth == "required";
+        }
+        Net*& net = by_client_auth[listener.asks_for_certificates() ? listener.client_auth : ""];
+        if (net == nullptr) net = add(options.config.tls_kafka, std::move(policy));
+        options.nets.kafka[listener.name] = net;
+    }
 }
 
 Net* TlsPorts::add(const std::string& mode, tls::PortPolicy policy) {

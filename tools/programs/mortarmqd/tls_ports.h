@@ -7,6 +7,7 @@
 
 #include "core/broker.h"
 #include "io-real/tls/server_net.h"
+#include "tools/programs/mortarmqd/principal_rules.h"
 
 namespace mortar {
 
@@ -20,6 +21,7 @@ enum class TlsLoad : std::uint8_t {
 struct LoadedTls {
     std::shared_ptr<const tls::Context> context;  // null if TLS is not configured
     std::vector<std::string> warnings;
+    std::shared_ptr<const PrincipalRules> rules = nullptr;  // null if no port asks for certificates
 
     void log_warnings(Log& log) const;
 };
@@ -30,22 +32,24 @@ Result<LoadedTls> load_tls(const Config& config, TlsLoad load,
 
 class TlsPorts {
   public:
-    TlsPorts(const Env& env, std::shared_ptr<const tls::Context> context)
-        : env_(env), context_(std::move(context)) {}
+    TlsPorts(const Env& env, const LoadedTls& loaded)
+        : env_(env), context_(loaded.context), rules_(loaded.rules) {}
     TlsPorts(const TlsPorts&) = delete;
     TlsPorts& operator=(const TlsPorts&) = delete;
 
     // Once. This object must outlive the broker.
     void install(BrokerOptions& options);
     const std::shared_ptr<const tls::Context>& context() const { return context_; }
-    // For later connections; open ones stay.
+    // For later connections. Open ones stay, until the broker ends those whose client's authority is gone.
     void set_context(std::shared_ptr<const tls::Context> context) { context_ = std::move(context); }
 
   private:
     Net* add(const std::string& mode, tls::PortPolicy policy);
+    void install_kafka(BrokerOptions& options);
 
     Env env_;
     std::shared_ptr<const tls::Context> context_;
+    std::shared_ptr<const PrincipalRules> rules_;
     std::vector<std::unique_ptr<tls::ServerNet>> nets_;
 };
 

@@ -451,6 +451,7 @@ Result<void> RealDisk::sync_folder(Fiber& fiber, const std::string& folder) {
 Result<DiskSpace> RealDisk::space(Fiber& fiber) {
     Result<DiskSpace> result = DiskSpace{};
     threads_.run(fiber, [&] { result = data_directory_space(root_); });
+    if (result.ok()) result->fixed_reserve_bytes = fixed_reserve_bytes_;
     return result;
 }
 

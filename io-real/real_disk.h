@@ -40,6 +40,8 @@ class RealDisk final : public Disk {
     void limit_open_files(std::size_t descriptors_max);
     // All writes then go through the page cache.
     void disable_direct_writes();
+    // See DiskSpace.
+    void set_fixed_reserve(std::uint64_t bytes) { fixed_reserve_bytes_ = bytes; }
 
     Result<std::unique_ptr<File>> open(Fiber& fiber, const std::string& path,
                                        OpenMode mode) override;
@@ -60,6 +62,7 @@ class RealDisk final : public Disk {
 
     RealScheduler& loop_;
     std::string root_;
+    std::uint64_t fixed_reserve_bytes_ = 0;
     std::unique_ptr<FileCache> files_;  // outlives the threads
     std::unique_ptr<DirectWriter> direct_;
     ThreadPool threads_;

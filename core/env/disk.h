@@ -66,6 +66,8 @@ struct DiskSpace {
     std::uint64_t free_bytes = 0;  // to us, the root's reserve left out
     std::uint64_t total_bytes = 0;
     std::uint64_t free_inodes = UINT64_MAX;  // the default: they are not limited
+    // What producers must leave free. With 0, it follows from the size of the disk.
+    std::uint64_t fixed_reserve_bytes = 0;
 };
 
 // Held until destroyed.

@@ -28,7 +28,12 @@ constexpr std::uint64_t START_RESERVE_DIVISOR = 2;
 void log_space(Log& log, const DiskSpace& space) {
     const std::string free_bytes = std::to_string(space.free_bytes);
     if (is_space_low(space)) {
-        log.warn("disk_space_low", {{"free_bytes", free_bytes}});
+        log.warn("disk_space_low",
+                 {{"free_bytes", free_bytes},
+                  {"reserved_bytes", std::to_string(reserved_bytes(space))},
+                  {"advice",
+                   "the disk is below its reserve, so this node refuses producers whenever it "
+                   "leads; free space in data_dir's file system"}});
     } else {
         log.info("disk_space_ok", {{"free_bytes", free_bytes}});
     }

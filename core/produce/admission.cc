@@ -59,6 +59,7 @@ Result<void> check_appendable(const Partition& partition) {
 }  // namespace
 
 std::uint64_t reserved_bytes(const DiskSpace& space) {
+    if (space.fixed_reserve_bytes != 0) return space.fixed_reserve_bytes;
     const std::uint64_t share_bytes = space.total_bytes / 100 * FREE_SPACE_PERCENT_MIN;
     return std::max(share_bytes, FREE_SPACE_BYTES_MIN);
 }

@@ -99,6 +99,9 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 
 `mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
 
+A normal node refuses producers when less than 5 % of its disk is free. `--dev` and `--test` leave only 128 MiB free. They refuse to start
+on a new data directory, with exit code 3, if less than 256 MiB is free.
+
 ## Tokens and keys
 
 Secrets are kept in files of their own: in `data_dir/auth`, or wherever `client_digests_file` and `peer_key_file` say. A file that

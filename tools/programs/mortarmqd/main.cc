@@ -27,6 +27,7 @@
 #include "tools/programs/mortarmqd/running_file.h"
 #include "tools/programs/mortarmqd/secret_reader.h"
 #include "tools/programs/mortarmqd/settings.h"
+#include "tools/programs/mortarmqd/space_check.h"
 #include "tools/programs/mortarmqd/test_mode.h"
 #include "tools/programs/mortarmqd/tls_ports.h"
 
@@ -161,6 +162,7 @@ int serve(const Config& loaded, const mortar::Settings& settings, const Argument
     if (!created.ok()) return fail(created.error());
     mortar::RealEnv& env = **created;
     if (!config.direct_io) env.disk().disable_direct_writes();
+    if (arguments.settings.dev) env.disk().set_fixed_reserve(mortar::DEV_RESERVE_BYTES);
     const Result<std::size_t> connections_max = mortar::budget_descriptors(env, config);
     if (!connections_max.ok()) return fail(connections_max.error());
     const Result<mortar::LoadedTls> certificates = mortar::load_tls(config, mortar::TlsLoad::START);
@@ -236,6 +238,15 @@ int run(Arguments arguments) {
     const Result<Config> loaded = settings.load();
     if (!loaded.ok()) return fail(loaded.error());
     if (!check_data_dir(loaded->data_dir)) return EXIT_ENVIRONMENT;
+    const Result<std::string> space =
+        mortar::check_free_space(loaded->data_dir, arguments.settings.dev);
+    if (!space.ok()) {
+        mortar::cli::print_stderr("mortarmqd: {}\n", space.error().detail);
+        return EXIT_ENVIRONMENT;
+    }
+    // A running node logs disk_space_low instead.
+    if (arguments.check_config && !space->empty())
+        mortar::cli::print_stderr("mortarmqd: warning: {}\n", *space);
     if (arguments.check_config) return check_config(*loaded);
     return serve(*loaded, settings, arguments, test_mode ? &*test_mode : nullptr);
 }

@@ -30,6 +30,15 @@ TEST(DiskSpace, of_two_file_systems_is_low_when_either_is) {
     }
 }
 
+TEST(DiskSpace, a_fixed_reserve_replaces_the_share_of_the_disk) {
+    DiskSpace space{4ull << 30, 100ull << 30};
+    EXPECT_TRUE(is_space_low(space));
+    space.fixed_reserve_bytes = space.free_bytes;
+    EXPECT_FALSE(is_space_low(space));
+    --space.free_bytes;
+    EXPECT_TRUE(is_space_low(space));
+}
+
 // /proc is another file system on every machine, and has no free space.
 TEST(DiskSpace, follows_a_link_from_topics_to_another_file_system) {
     testing::RealWorld world;

@@ -31,6 +31,7 @@ MAPPINGS: list[tuple[str, str, str | None]] = [
     (r"RULE:(?i)^cn=(?<name>[^,]+),.*$/${name}\$\/\\/", SERVICE, "Shop$/\\"),
     (r"RULE:^CN=a\\,b\/(.)$/$1/", r"/CN=a,b\/ü", "ü"),
     (r"RULE:^\QCN=[\E([]\w-]+)$/$1/", "/CN=[a-]", "a-]"),
+    (r"RULE:^CN=(\w+)(,(\w+)=\w+)*$/$1$2/", SERVICE, "Shop,O=Example"),
     # A rule must match the whole subject, but then replaces whatever a search finds.
     (r"RULE:CN=(.*?)/$1!/", "/CN=shop", "!shop"),
     (r"RULE:(.*)/<$1>/", "/CN=shop", "<CN=shop><>"),
@@ -58,7 +59,8 @@ INVALID_RULES = {
     " , ": "it has no rule",
 }
 # Kafka takes these patterns, and RE2 lacks them or would give them another meaning.
-UNSUPPORTED_PATTERNS = ["(?!x).*", "(?<=x).*", "(?>.*)", r"(.)\1", ".*+", "[a-z&&[^b]]", "[[:alpha:]]", r"\bCN.*", r"\p{Alpha}", "(?U).*", "(?i)ü", r"\v"]
+UNSUPPORTED_PATTERNS = ["(?!x).*", "(?<=x).*", "(?>.*)", r"(.)\1", ".*+", "[a-z&&[^b]]", "[[:alpha:]]", r"\bCN.*", r"\p{Alpha}", "(?U).*", "(?i)ü", r"\v",
+                        "(a*)+", "(?:a|){2}", "(?:(.)=)*"]
 # Kafka maps these subjects, and MortarMQ might give them another name.
 UNSUPPORTED_SUBJECTS = [("RULE:^CN=(.*)$/$1/,DEFAULT", "/CN=a\rb", "U+000D"), ("RULE:(?i)^CN=k$/k/,DEFAULT", "/CN=\u212a", "U+212A"),
                         ("RULE:^CN=(.*)$/$1/L", "/CN=ΟΔΟΣ", "U+03A3"), ("RULE:^CN=(.*)$/$1/U", "/CN=\ufb01", "U+FB01")]

@@ -41,7 +41,7 @@ class MortarMq(NamesCase):
                 self.assertEqual(self.user_of(self.as_holder(identity)), user and f"User:{user}")
 
     def test_rules_that_cannot_give_kafkas_result_are_refused(self) -> None:
-        for rules, cause in (INVALID_RULES | {f"RULE:{pattern}/x/": "supported" for pattern in UNSUPPORTED_PATTERNS}).items():
+        for rules, cause in (INVALID_RULES | {f"RULE:{pattern}/$1/": "supported" for pattern in UNSUPPORTED_PATTERNS}).items():
             with self.subTest(rules):
                 self.set_rules(rules)
                 self.run_program(BIN / "mortarmqd", "--config", self.node.config, "--check-config", code=2, says=cause)

@@ -7,6 +7,8 @@
 #include <array>
 #include <clocale>
 #include <cwctype>
+#include <set>
+#include <utility>
 
 #include "core/base/utf8.h"
 
@@ -38,8 +40,15 @@ class PatternTranslator {
             return unlike_java("(?i) is not supported together with \\p, \\x or non-ASCII text");
         return translated_;
     }
+    // Java does not undo such a group's capture when it backtracks.
+    bool is_within_repeated_group(int group) const { return repeated_groups_.contains(group); }
 
   private:
+    struct OpenGroup {
+        std::size_t start;  // in translated_
+        int first_inner_group;
+    };
+
     void copy(std::size_t count) {
         for (const char c : rest_.substr(0, count)) {
             may_exceed_ascii_ = may_exceed_ascii_ || static_cast<unsigned char>(c) >= ASCII_END;
@@ -68,7 +77,12 @@ class PatternTranslator {
     }
 
     Result<void> outside() {
+        if (rest_.starts_with('(')) {
+            if (!rest_.starts_with("(?") || rest_.starts_with("(?<")) ++group_count_;
+            open_groups_.push_back({translated_.size(), group_count_ + 1});
+        }
         if (rest_.starts_with("(?")) return group();
+        if (rest_.starts_with(')') && !open_groups_.empty()) return end_of_group();
         is_in_class_ = rest_.starts_with('[');
         copy(rest_.starts_with("[^") ? 2 : 1);
         if (is_in_class_ && rest_.starts_with(']')) copy(1);
@@ -92,8 +106,24 @@ class PatternTranslator {
         return {};
     }
 
+    Result<void> end_of_group() {
+        copy(1);
+        const OpenGroup ended = open_groups_.back();
+        open_groups_.pop_back();
+        if (rest_.find_first_of("*+{") != 0) return {};
+        for (int inner = ended.first_inner_group; inner <= group_count_; ++inner)
+            repeated_groups_.insert(inner);
+        // Java repeats such a group once more than RE2, and so captures other text.
+        if (RE2::FullMatch("", RE2(translated_.substr(ended.start), RE2::Quiet)))
+            return unlike_java("repeating a group that can be empty is not supported");
+        return {};
+    }
+
     std::string_view rest_;
     std::string translated_;
+    std::vector<OpenGroup> open_groups_;
+    std::set<int> repeated_groups_;
+    int group_count_ = 0;
     bool is_in_class_ = false;
     bool ignores_case_ = false;
     bool may_exceed_ascii_ = false;
@@ -142,12 +172,16 @@ Result<std::string> change_case(std::string_view text, bool is_to_upper) {
 Result<JavaSubstitution> JavaSubstitution::compile(std::string_view pattern,
                                                    std::string_view replacement) {
     JavaSubstitution compiled;
-    compiled.pattern_ =
-        std::make_shared<const RE2>(MORTAR_TRY(PatternTranslator(pattern).run()), RE2::Quiet);
+    PatternTranslator translator(pattern);
+    compiled.pattern_ = std::make_shared<const RE2>(MORTAR_TRY(translator.run()), RE2::Quiet);
     if (!compiled.pattern_->ok())
         return unlike_java("the pattern is invalid or not supported: " +
                            compiled.pattern_->error());
     MORTAR_TRY(compiled.parse_replacement(replacement));
+    for (const Piece& piece : compiled.pieces_) {
+        if (translator.is_within_repeated_group(piece.group))
+            return unlike_java("using a group that lies within a repeated group is not supported");
+    }
     return compiled;
 }
 

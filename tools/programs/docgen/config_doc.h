@@ -43,7 +43,7 @@ inline std::string render_config_doc() {
 Generated from the table in `core/node/config.cc` by `config_doc > docs/configuration.md`; do not edit.
 
 `mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
-Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level and the client tokens can be
+Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level, the client tokens and the certificates can be
 [reloaded](operations.md#reload-tokens-and-the-log-level). `--check-config` validates the configuration and prints the effective values:
 
 ```console
@@ -98,6 +98,9 @@ Write a list with commas, or as a JSON array. Peers with a `client_addr` need th
 ## Development mode
 
 `mortarmqd --dev` runs one node on 127.0.0.1 without a file. Variables apply to it too, and `--data-dir`, `--host` and `--port` override them.
+
+A normal node refuses producers when less than 5 % of its disk is free. `--dev` and `--test` leave only 128 MiB free. They refuse to start
+on a new data directory, with exit code 3, if less than 256 MiB is free.
 
 ## Tokens and keys
 

@@ -6,6 +6,7 @@
 
 #include "core/base/json.h"
 #include "core/base/text_input.h"
+#include "tools/programs/cli/text.h"
 #include "tools/programs/common/program.h"
 #include "tools/programs/migrate/java_security.h"
 #include "tools/programs/migrate/kafka_handle.h"
@@ -17,6 +18,18 @@ constexpr std::size_t PROPERTIES_BYTES_MAX = 1U << 20;
 
 bool has_prefix(std::string_view text, std::initializer_list<std::string_view> prefixes) {
     return std::ranges::any_of(prefixes, [text](auto prefix) { return text.starts_with(prefix); });
+}
+
+// Java reads these files as ISO 8859-1, and other clients as UTF-8. Its accented letters are hardly ever valid UTF-8.
+std::string as_utf8(std::string_view bytes) {
+    if (cli::is_utf8(bytes)) return std::string(bytes);
+    std::string text;
+    for (const char c : bytes) {
+        const auto code = static_cast<unsigned char>(c);
+        if (code >= 0x80) text += static_cast<char>(0xC0 | code >> 6);
+        text += static_cast<char>(code >= 0x80 ? 0x80 | (code & 0x3F) : code);
+    }
+    return text;
 }
 
 // Only Java gives a backslash a meaning, so the dialect decides what a password is.
@@ -66,11 +79,18 @@ std::optional<std::string> without_java_escapes(std::string_view text) {
     return plain;
 }
 
-Result<Properties> parse_properties(const std::vector<TextLine>& lines, bool is_java) {
-    Properties properties;
+struct ParsedProperties {
+    Properties values;
+    std::map<std::string, std::size_t>
+        lone_names;  // with their lines; Java gives them an empty value
+};
+
+Result<ParsedProperties> parse_properties(const std::vector<TextLine>& lines, bool is_java) {
+    ParsedProperties parsed;
     for (std::size_t i = 0; i < lines.size(); ++i) {
         if (has_prefix(lines[i].text, {"#", "!"})) continue;
-        const auto invalid = [number = lines[i].number](std::string_view why) {
+        const std::size_t number = lines[i].number;
+        const auto invalid = [number](std::string_view why) {
             return make_error(ErrorCode::INVALID_ARGUMENT, fmt::format("line {} {}", number, why));
         };
         std::string line(lines[i].text);
@@ -79,22 +99,30 @@ Result<Properties> parse_properties(const std::vector<TextLine>& lines, bool is_
             if (i + 1 < lines.size() && lines[i + 1].number == lines[i].number + 1)
                 line += lines[++i].text;
         }
-        const std::size_t name_end = line.find_first_of("=: \t");
-        if (name_end == 0 || name_end == line.npos) return invalid("is not NAME=VALUE");
+        if (line.empty()) continue;
+        const std::size_t name_end = std::min(line.find_first_of("=: \t\f"), line.size());
+        if (name_end == 0) return invalid("is not NAME=VALUE");
+        if (name_end == line.size()) parsed.lone_names[line] = number;
         std::string_view value = trim_blanks(std::string_view(line).substr(name_end));
         if (has_prefix(value, {"=", ":"})) value = trim_blanks(value.substr(1));
         const std::optional<std::string> plain =
             is_java ? without_java_escapes(value) : std::string(value);
         if (!plain) return invalid("has an invalid \\u escape");
-        properties[std::string(trim_blanks(std::string_view(line).substr(0, name_end)))] = *plain;
+        parsed.values[std::string(trim_blanks(std::string_view(line).substr(0, name_end)))] =
+            *plain;
     }
-    return properties;
+    return parsed;
 }
 
-Result<ClientProperties> select_properties(std::string_view text) {
+Result<ClientProperties> select_properties(std::string_view bytes) {
+    const std::string text = as_utf8(MORTAR_TRY(decode_text(bytes)));
     const std::vector<TextLine> lines = MORTAR_TRY(nonblank_lines(text));
     const bool is_java = std::ranges::any_of(lines, is_java_line);
-    Properties all = MORTAR_TRY(parse_properties(lines, is_java));
+    auto [all, lone_names] = MORTAR_TRY(parse_properties(lines, is_java));
+    // Only librdkafka has that property, and its programs refuse such a line. It may be the rest of the password.
+    if (!lone_names.empty() && all.contains("sasl.password"))
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          fmt::format("line {} is not NAME=VALUE", lone_names.begin()->second));
     MORTAR_TRY(translate_java_security(all));
     const auto protocol = all.find("security.protocol");
     if (protocol != all.end() && equals_ignoring_case(protocol->second.substr(0, 4), "sasl") &&
@@ -109,7 +137,9 @@ Result<ClientProperties> select_properties(std::string_view text) {
         if (applies && MORTAR_TRY(KafkaHandle::knows_property(name, value))) {
             selected.used[name == "metadata.broker.list" ? "bootstrap.servers" : name] = value;
         } else {
-            selected.ignored.push_back(name);
+            const auto lone = lone_names.find(name);
+            selected.ignored.push_back(
+                lone == lone_names.end() ? name : fmt::format("line {}", lone->second));
         }
     }
     return selected;

@@ -13,8 +13,8 @@ namespace mortar::migrate {
 using Properties = std::map<std::string, std::string>;
 
 struct ClientProperties {
-    Properties used;  // by librdkafka's names
-    std::vector<std::string> ignored;
+    Properties used;                   // by librdkafka's names
+    std::vector<std::string> ignored;  // by name, or by line if that may be a part of a password
 };
 
 Result<ClientProperties> read_client_properties(const std::string& path);

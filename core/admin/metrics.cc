@@ -91,6 +91,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_compaction_key_map_bytes", "gauge", "Memory that compaction uses for keys."},
     {"mortarmq_transaction_age_seconds", "gauge",
      "Age of the oldest transaction that holds a partition back."},
+    {"mortarmq_mirror_state", "gauge",
+     "0 while a mirror is being copied, 1 while no copy runs, 2 if its copy cannot continue."},
+    {"mortarmq_mirror_lag", "gauge",
+     "Offsets of the source that a mirror lacks, as of the last report of its copy."},
 }};
 
 namespace {
@@ -231,6 +235,12 @@ void add_progress(Samples& samples, std::string_view labels, const TopicStatus& 
     samples.add(Metric::COMPACTION_FAILING, labels, failing_count);
 }
 
+void add_mirror(Samples& samples, std::string_view labels, const MirrorStatus& mirror) {
+    if (mirror.state == MirrorStatus::State::UNKNOWN) return;
+    samples.add(Metric::MIRROR_STATE, labels, static_cast<std::uint64_t>(mirror.state));
+    if (mirror.lag) samples.add(Metric::MIRROR_LAG, labels, *mirror.lag);
+}
+
 void add_latencies(Samples& samples, const Histogram& latencies) {
     if (latencies.count() == 0) return;
     constexpr std::uint64_t NS_PER_US = 1000;
@@ -352,6 +362,7 @@ class LeaderPage {
         samples_.add(Metric::TOPIC_SIZE, labels, topic.size_bytes);
         samples_.add(Metric::REMOVED, labels, topic.removed);
         add_progress(samples_, labels, topic);
+        if (topic.mirror) add_mirror(samples_, labels, *topic.mirror);
         return {};
     }
 

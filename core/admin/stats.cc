@@ -207,6 +207,7 @@ void write_topic(JsonWriter& writer, const TopicStatus& topic) {
     }
     if (!topic.hold_reason.empty()) writer.key("hold_reason").string(topic.hold_reason);
     writer.end_object();
+    if (topic.mirror) topic.mirror->write_json(writer.key("mirror"));
     if (topic.settings.empty()) return;
     writer.key("settings").begin_object();
     for (const auto& [name, value] : topic.settings)

@@ -15,6 +15,7 @@
 
 #include "core/base/histogram.h"
 #include "core/base/ids.h"
+#include "core/base/mirror_status.h"
 #include "core/base/partition_progress.h"
 #include "core/base/result.h"
 #include "core/base/retention_policy.h"
@@ -164,6 +165,7 @@ struct TopicStatus {
     std::string_view hold_reason = {};  // RetentionHold::reason
     TopicSettings settings = {};        // only when one topic was asked for
     bool is_compacted = false;
+    std::optional<MirrorStatus> mirror = {};
 };
 
 enum class GroupState : std::uint8_t { EMPTY, REBALANCING, STABLE };

@@ -198,6 +198,7 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
     }
     status.retention = topic.retention.policy;
     status.is_compacted = topic.cleanup.compacts;
+    status.mirror = sources.office->mirror_status(topic);
     if (sources.office->delivery() != nullptr) {
         const RetentionHold hold = sources.office->retention_hold(topic.topic_id);
         if (!hold.group.empty()) status.held_by = hold.group;

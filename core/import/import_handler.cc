@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/fiber/deadline.h"
+#include "core/import/login_import.h"
 #include "core/import/range_validation.h"
 #include "core/meta/authorization.h"
 
@@ -14,6 +15,8 @@ constexpr Duration IMPORT_ADMISSION_TIMEOUT = seconds(5);
 constexpr std::size_t MIRROR_READ_BYTES_MAX = 1U << 20;
 // Even with the longest names and the most topics, they fit in a response.
 constexpr std::size_t MIRROR_GROUPS_PER_PAGE = 64;
+// A page of offsets also ends with the group that reaches this.
+constexpr std::size_t GROUP_OFFSETS_PER_PAGE = 32768;
 
 // The ranges of one request that wait for their commit.
 struct PendingRanges {
@@ -48,10 +51,35 @@ std::vector<TopicId> imported_topics(const GroupReport& group, const Catalog& ca
     for (const TopicReport& used : group.topics) {
         const Topic* topic = catalog.find_topic(used.name);
         if (topic != nullptr && topic->cleanup.is_mirror && may_import(caller, used.name) &&
-            std::ranges::any_of(used.partitions, &PartitionReport::is_imported))
+            std::ranges::any_of(used.partitions, &OffsetOrigin::is_imported,
+                                &PartitionReport::origin))
             topic_ids.push_back(topic->topic_id);
     }
     return topic_ids;
+}
+
+wire::GroupOffsetList::Group list_offsets(const GroupReport& group, const Catalog& catalog,
+                                          const Caller& caller, bool only_moved) {
+    wire::GroupOffsetList::Group listed{group.raw_name, group.member_count > 0};
+    for (const std::string& name : group.used_topics) {
+        const Topic* topic = catalog.find_topic(name);
+        if (topic == nullptr || !may_import(caller, name) ||
+            !(topic->cleanup.is_mirror ||
+              (!only_moved && topic->settings.contains(SETTING_MIRROR_PROMOTED)))) {
+            listed.uses_other_topics = true;
+            continue;
+        }
+        wire::GroupOffsetList::Topic entry{topic->topic_id};
+        if (const auto used = std::ranges::find(group.topics, name, &TopicReport::name);
+            used != group.topics.end()) {
+            for (const PartitionReport& each : used->partitions) {
+                if (each.offset && (!only_moved || each.origin.has_moved_here(*each.offset)))
+                    entry.offsets.push_back({each.partition.value, *each.offset, each.origin});
+            }
+        }
+        if (!only_moved || !entry.offsets.empty()) listed.topics.push_back(std::move(entry));
+    }
+    return listed;
 }
 
 Error not_validated() {
@@ -64,7 +92,8 @@ ImportHandler::ImportHandler(Parts parts)
     : parts_(std::move(parts)),
       view_(parts_.view),
       reader_(parts_.env, view_, parts_.messages),
-      mirrors_(parts_.env.clock, parts_.metadata, view_, parts_.topics, parts_.retention) {}
+      mirrors_(parts_.env.clock, parts_.metadata, view_, parts_.topics, parts_.retention),
+      watch_(parts_.env.clock, parts_.metadata, parts_.partitions) {}
 
 Result<ByteVector> ImportHandler::serve(Fiber& fiber, Caller& caller,
                                         const wire::ImportRequest& request) {
@@ -77,6 +106,8 @@ Result<ByteVector> ImportHandler::serve(Fiber& fiber, Caller& caller,
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller, const wire::ListMirrors&) {
     wire::MirrorList list;
+    list.action_count = std::variant_size_v<wire::ImportRequest>;
+    list.group_free_bytes = parts_.groups.free_bytes(GroupKind::KAFKA).value_or(UINT64_MAX);
     if (const Result<DiskSpace> space = parts_.env.disk.space(fiber); space.ok())
         list.free_bytes = space->free_bytes - std::min(space->free_bytes, reserved_bytes(*space));
     for (const auto& [topic_id, topic] : parts_.metadata.catalog().topics()) {
@@ -186,19 +217,32 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::CommitMirrorOffsets& request) {
-    GroupImport group{request.group, request.may_rewind, caller.permissions()};
-    for (const wire::MirrorOffset& each : request.offsets) {
+    using enum GroupImport::Mode;
+    return set_offsets(fiber, caller, request.group, request.may_rewind ? FOLLOW : ADVANCE,
+                       request.offsets);
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::ReplaceMirrorOffsets& request) {
+    return set_offsets(fiber, caller, request.group, GroupImport::Mode::REPLACE, request.offsets);
+}
+
+Result<ByteVector> ImportHandler::set_offsets(Fiber& fiber, Caller& caller, const std::string& name,
+                                              GroupImport::Mode mode,
+                                              std::span<const wire::MirrorOffset> offsets) {
+    GroupImport group{name, mode, caller.permissions()};
+    for (const wire::MirrorOffset& each : offsets) {
         MORTAR_TRY(authorize(caller, each.key.topic_id));
         MORTAR_TRY(
             view_.wait_for_ends(fiber, each.key.topic_id, std::span(&each.key.partition, 1)));
         group.offsets.push_back({each.key, each.offset, each.metadata});
     }
     group.check = [&]() -> Result<void> {
-        for (const wire::MirrorOffset& each : request.offsets)
+        for (const wire::MirrorOffset& each : offsets)
             MORTAR_TRY(check_offset(each));
         return {};
     };
-    return audited(caller, "import Kafka offsets", request.group,
+    return audited(caller, "import Kafka offsets", name,
                    parts_.groups.import_offsets(fiber, group));
 }
 
@@ -209,20 +253,45 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
         std::vector<TopicId> topic_ids = imported_topics(group, parts_.metadata.catalog(), caller);
         if (group.generation == 0 && !topic_ids.empty())
             list.groups.push_back({group.raw_name, std::move(topic_ids)});
-        if (list.groups.size() < MIRROR_GROUPS_PER_PAGE) return true;
-        list.next_after = group.name;
-        return false;
+        return list.groups.size() < MIRROR_GROUPS_PER_PAGE;
     };
-    std::optional<std::string> after;
-    if (!request.after.empty()) after = request.after;
-    MORTAR_TRY(parts_.groups.load(fiber, GroupKind::KAFKA));
-    MORTAR_TRY(parts_.groups.list(fiber, GroupKind::KAFKA, caller.permissions(), after, add));
+    list.next_after = MORTAR_TRY(list_page(fiber, caller, request.after, add));
     return wire::encode_result(list);
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::ListGroupOffsets& request) {
+    wire::GroupOffsetList list;
+    std::size_t offset_count = 0;
+    const auto add = [&](const GroupReport& group) {
+        wire::GroupOffsetList::Group listed =
+            list_offsets(group, parts_.metadata.catalog(), caller, request.only_moved);
+        if (listed.topics.empty()) return true;
+        list.groups.push_back(std::move(listed));
+        offset_count += group.partition_count;
+        return list.groups.size() < MIRROR_GROUPS_PER_PAGE && offset_count < GROUP_OFFSETS_PER_PAGE;
+    };
+    list.next_after = MORTAR_TRY(list_page(fiber, caller, request.after, add));
+    return wire::encode_result(list);
+}
+
+Result<std::string> ImportHandler::list_page(Fiber& fiber, Caller& caller, const std::string& after,
+                                             const GroupVisitor& add) {
+    std::string next_after;
+    const auto visit = [&](const GroupReport& group) {
+        if (add(group)) return true;
+        next_after = group.name;
+        return false;
+    };
+    MORTAR_TRY(parts_.groups.load(fiber, GroupKind::KAFKA));
+    MORTAR_TRY(parts_.groups.list(fiber, GroupKind::KAFKA, caller.permissions(),
+                                  after.empty() ? std::nullopt : std::optional(after), visit));
+    return next_after;
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::DeleteMirrorOffsets& request) {
-    GroupImport group{.name = request.group, .permissions = caller.permissions(), .deletes = true};
+    GroupImport group{request.group, GroupImport::Mode::DELETE, caller.permissions()};
     for (const PartitionKey key : request.keys) {
         MORTAR_TRY(authorize(caller, key.topic_id));
         group.offsets.push_back({key, 0, {}});
@@ -256,7 +325,43 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::PromoteMirror& request) {
     const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
-    return audited(caller, "promote mirror", name, mirrors_.promote(fiber, request));
+    return audited(caller, "promote mirror", name, mirrors_.promote(fiber, request, false));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::RehearsePromotion& request) {
+    const std::string name = MORTAR_TRY(authorize(caller, request.promotion.topic_id));
+    return audited(caller, "promote mirror for a rehearsal", name,
+                   mirrors_.promote(fiber, request.promotion, true));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::PreviewPromotion& request) {
+    MORTAR_TRY(authorize(caller, request.topic_id));
+    return wire::encode_starts(MORTAR_TRY(mirrors_.preview_promotion(fiber, request.topic_id)));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber&, Caller& caller,
+                                         const wire::ReportMirrors& request) {
+    for (const wire::MirrorReport& report : request.reports) {
+        // A topic that was deleted meanwhile must not cost the others their reports.
+        if (view_.find(report.topic_id).ok()) MORTAR_TRY(authorize(caller, report.topic_id));
+        if (report.source_ends.size() > PARTITION_COUNT_MAX ||
+            report.problem.size() > wire::MIRROR_TEXT_BYTES_MAX)
+            return make_error(ErrorCode::QUOTA_EXCEEDED,
+                              "a report has at most 1024 ends, and a problem of 255 bytes");
+    }
+    watch_.on_reported(request);
+    return ByteVector();
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber&, Caller& caller, const wire::ListLogins&) {
+    return wire::encode_result(MORTAR_TRY(list_logins(parts_.metadata.catalog(), caller)));
+}
+
+Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
+                                         const wire::ImportAcls& request) {
+    return wire::encode_result(MORTAR_TRY(import_acls(fiber, parts_.metadata, caller, request)));
 }
 
 Result<std::string> ImportHandler::authorize(Caller& caller, TopicId topic_id) const {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/import/mirror_settings.h"
 #include "core/meta/topic_comparison.h"
 #include "core/retention/retention_service.h"
 #include "core/service/setting_changes.h"
@@ -18,11 +19,6 @@ constexpr std::size_t IMPORTED_AGE_BYTES_MAX = MUTATION_PAYLOAD_BYTES_MAX * 3 / 
 
 bool is_mirror_setting(const TopicSettings::value_type& setting) {
     return setting.first.starts_with("mirror.");
-}
-
-std::string text_setting(const Topic& topic, std::string_view name) {
-    const auto found = topic.settings.find(name);
-    return found == topic.settings.end() ? "" : found->second;
 }
 
 Result<void> check_mirror_text(const std::string& what, std::string_view text) {
@@ -45,6 +41,12 @@ Result<ChangedSettings> validate_settings(const TopicSettings& settings,
     if (settings_bytes(changed->settings) <= BYTES_MAX) return changed;
     return make_error(ErrorCode::INVALID_TOPIC, "the settings of a mirror take at most " +
                                                     std::to_string(BYTES_MAX) + " bytes");
+}
+
+Result<ChangedSettings> settings_after_promotion(const Topic& mirror) {
+    TopicSettings settings = mirror.settings;
+    std::erase_if(settings, is_mirror_setting);
+    return validate_settings(settings, mirror.partition_count);
 }
 
 Result<void> check_one_each(const Topic& topic, std::span<const std::uint64_t> offsets) {
@@ -86,8 +88,10 @@ Result<wire::MirrorState> MirrorAdmin::describe(Fiber& fiber, std::string_view n
     const std::int64_t created = number_setting(topic.settings, SETTING_MIRROR_CREATED).value_or(0);
     wire::MirrorState state{
         topic_id, is_mirror,
-        text_setting(topic, is_mirror ? SETTING_MIRROR_SOURCE : SETTING_MIRROR_PROMOTED),
-        text_setting(topic, SETTING_MIRROR_FAULT), static_cast<std::uint64_t>(created)};
+        text_setting(topic.settings, is_mirror ? SETTING_MIRROR_SOURCE : SETTING_MIRROR_PROMOTED),
+        text_setting(topic.settings, SETTING_MIRROR_FAULT), static_cast<std::uint64_t>(created)};
+    state.promotion = recorded_promotion(topic.settings);
+    state.is_compacted = topic.cleanup.compacts;
     for (const PartitionIndex partition : partitions) {
         const TopicView::Range range = MORTAR_TRY(view_.range_of({topic_id, partition}));
         state.starts.push_back(range.first.value - 1);
@@ -121,7 +125,7 @@ Result<MutationBody> MirrorAdmin::declaration(const wire::DeclareMirror& request
             TopicCreated{request.topic, request.partition_count, {}, std::move(settings)});
     }
     MORTAR_TRY(find_mirror(topic->topic_id));
-    const std::string source = text_setting(*topic, SETTING_MIRROR_SOURCE);
+    const std::string source = text_setting(topic->settings, SETTING_MIRROR_SOURCE);
     if (source != request.source)
         return make_error(ErrorCode::TOPIC_EXISTS_MISMATCH,
                           "the topic mirrors another cluster: " + source);
@@ -150,12 +154,30 @@ Result<void> MirrorAdmin::stop(Fiber& fiber, const wire::StopMirror& request) {
     });
 }
 
-Result<void> MirrorAdmin::promote(Fiber& fiber, const wire::PromoteMirror& request) {
+Result<std::vector<std::uint64_t>> MirrorAdmin::preview_promotion(Fiber& fiber,
+                                                                  TopicId topic_id) const {
+    const std::vector<PartitionIndex> all = MORTAR_TRY(view_.all_partitions(topic_id));
+    MORTAR_TRY(view_.wait_for_ends(fiber, topic_id, all));
+    Topic promoted = *MORTAR_TRY(find_mirror(topic_id));
+    const ChangedSettings own = MORTAR_TRY(settings_after_promotion(promoted));
+    promoted.settings = own.settings;
+    promoted.cleanup = cleanup_policy(own.settings);
+    promoted.retention.policy = changed_policy({}, own.retention);
+    const Positions removed = MORTAR_TRY(retention_.beyond_limits(fiber, promoted));
+    std::vector<std::uint64_t> starts(removed.size());
+    for (std::size_t i = 0; i < starts.size(); ++i)
+        starts[i] = std::max(removed[i], promoted.retention.trimmed_through(i)).value;
+    return starts;
+}
+
+Result<void> MirrorAdmin::promote(Fiber& fiber, const wire::PromoteMirror& request,
+                                  bool is_rehearsal) {
     MORTAR_TRY(check_ages(request));
     const std::vector<PartitionIndex> all = MORTAR_TRY(view_.all_partitions(request.topic_id));
     MORTAR_TRY(view_.wait_for_ends(fiber, request.topic_id, all));
     const auto fence = promoting_.insert(request.topic_id);
-    Result<void> promoted = commit(fiber, request.topic_id, [&] { return promotion(request); });
+    Result<void> promoted =
+        commit(fiber, request.topic_id, [&] { return promotion(request, is_rehearsal); });
     promoting_.erase(fence);
     if (!promoted.ok()) {
         undecided_.insert(request.topic_id);
@@ -167,7 +189,8 @@ Result<void> MirrorAdmin::promote(Fiber& fiber, const wire::PromoteMirror& reque
     return aged;
 }
 
-Result<MutationBody> MirrorAdmin::promotion(const wire::PromoteMirror& request) const {
+Result<MutationBody> MirrorAdmin::promotion(const wire::PromoteMirror& request,
+                                            bool is_rehearsal) const {
     const Topic& topic = *MORTAR_TRY(view_.find(request.topic_id));
     if (topic.settings.contains(SETTING_MIRROR_PROMOTED)) return nothing_to_change();
     MORTAR_TRY(find_mirror(topic.topic_id));
@@ -183,10 +206,9 @@ Result<MutationBody> MirrorAdmin::promotion(const wire::PromoteMirror& request) 
         if (range.last < appended)
             return make_error(ErrorCode::QUORUM_LOST, "an import is not committed yet: retry");
     }
-    TopicSettings settings = topic.settings;
-    std::erase_if(settings, is_mirror_setting);
-    ChangedSettings own = MORTAR_TRY(validate_settings(settings, topic.partition_count));
-    own.settings[SETTING_MIRROR_PROMOTED] = text_setting(topic, SETTING_MIRROR_SOURCE);
+    ChangedSettings own = MORTAR_TRY(settings_after_promotion(topic));
+    record_promotion(own.settings, text_setting(topic.settings, SETTING_MIRROR_SOURCE),
+                     request.ends, is_rehearsal);
     MORTAR_SOMETIMES(true, "import: a promotion is proposed");
     return MutationBody(TopicConfigured{topic.topic_id, changed_policy({}, own.retention),
                                         std::move(own.settings)});
@@ -214,7 +236,8 @@ Result<MutationBody> MirrorAdmin::first_ages(const wire::PromoteMirror& request)
 
 Result<void> MirrorAdmin::check_open(TopicId topic_id) {
     const Topic& topic = *MORTAR_TRY(find_mirror(topic_id));
-    if (const std::string fault = text_setting(topic, SETTING_MIRROR_FAULT); !fault.empty())
+    if (const std::string fault = text_setting(topic.settings, SETTING_MIRROR_FAULT);
+        !fault.empty())
         return make_error(ErrorCode::TOPIC_EXISTS_MISMATCH, "the mirror has stopped: " + fault);
     // A log that is being opened again may find a record whose write had failed.
     if (metadata_.is_all_applied() && !metadata_.is_read_only()) undecided_.clear();

@@ -24,7 +24,9 @@ class MirrorAdmin {
     Result<void> declare(Fiber& fiber, const wire::DeclareMirror& request);
     Result<void> trim(Fiber& fiber, const wire::TrimMirror& request);
     Result<void> stop(Fiber& fiber, const wire::StopMirror& request);
-    Result<void> promote(Fiber& fiber, const wire::PromoteMirror& request);
+    // Returns where each partition would start.
+    Result<std::vector<std::uint64_t>> preview_promotion(Fiber& fiber, TopicId topic_id) const;
+    Result<void> promote(Fiber& fiber, const wire::PromoteMirror& request, bool is_rehearsal);
 
     // Whether it takes records and group offsets, until the next suspension.
     Result<void> check_open(TopicId topic_id);
@@ -32,7 +34,7 @@ class MirrorAdmin {
   private:
     Result<const Topic*> find_mirror(TopicId topic_id) const;
     Result<MutationBody> declaration(const wire::DeclareMirror& request) const;
-    Result<MutationBody> promotion(const wire::PromoteMirror& request) const;
+    Result<MutationBody> promotion(const wire::PromoteMirror& request, bool is_rehearsal) const;
     Result<MutationBody> first_ages(const wire::PromoteMirror& request) const;
     // ALREADY_EXISTS from `make` means that nothing is to be done.
     // It reads the committed state of `topic`, which is a name or an id.

@@ -47,6 +47,12 @@ class RetentionService {
     // Removes a partition's messages through that one, settled or not, whatever its log holds. Returns what kept some of them.
     Result<RetentionHold> drop_lost(Fiber& fiber, PartitionKey key, Sequence through);
 
+    // The last message of each partition that exceeds the limits of that copy of a topic. It removes nothing.
+    // A promotion is refused on the strength of this, so it must never understate.
+    Result<Positions> beyond_limits(Fiber& fiber, const Topic& topic) const {
+        return limits_.beyond_limits(fiber, topic);
+    }
+
     // Before the first round or purge. Null once they are gone.
     void set_kafka_groups(KafkaGroups* groups) { holds_.set_kafka_groups(groups); }
     void on_policy_changed(TopicId topic_id) { agenda_.add(topic_id); }

@@ -39,13 +39,19 @@ struct GroupImport {
         std::uint64_t offset = 0;
         std::string_view metadata;
     };
+    // What an offset may replace. With the first two, one that a client has moved here only gives way to one that has moved beyond it.
+    enum class Mode : std::uint8_t {
+        ADVANCE,  // a lower one
+        FOLLOW,   // also a higher one
+        REPLACE,  // any
+        DELETE,   // the other cluster has no offsets for these keys
+    };
     std::string_view name;
-    bool may_rewind = false;  // unless the group has had members here
+    Mode mode = Mode::ADVANCE;
     const Permissions* permissions = nullptr;
     std::vector<Offset> offsets = {};
     // Called in the same turn as the change. If it succeeds, all the topics exist.
     std::function<Result<void>()> check = nullptr;
-    bool deletes = false;  // the other cluster has no offsets for these keys
 };
 
 class GroupProvider {

@@ -9,6 +9,7 @@
 
 #include "core/base/ids.h"
 #include "core/base/json.h"
+#include "core/base/offset_origin.h"
 
 namespace mortar {
 
@@ -18,7 +19,7 @@ struct PartitionReport {
     std::optional<std::uint64_t> end_offset = {};  // nothing while the partition is unavailable
     std::optional<std::uint64_t> lag = {};     // stored records from the offset on, or all of them
     std::optional<std::uint64_t> member = {};  // its place among the members, from 1
-    bool is_imported = false;                  // the offset comes from another cluster
+    OffsetOrigin origin = {};                  // of the offset
 };
 
 // The lags are unknown if there is no partition, or if one is unavailable.

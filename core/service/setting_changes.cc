@@ -72,9 +72,10 @@ Result<ChangedSettings> change_settings(const TopicSettings& current, const Sett
         MORTAR_TRY(check_settings_size(requested_bytes));
         MORTAR_TRY(apply_setting(changed.settings, change));
     }
-    // It tells readers that the topic may have gaps.
-    if (const auto origin = current.find(SETTING_MIRROR_PROMOTED); origin != current.end())
-        changed.settings.insert(*origin);
+    // They tell readers that the topic may have gaps, and mortarmq-migrate where its copy ended.
+    for (const auto& setting : current) {
+        if (setting.first.starts_with(SETTING_MIRROR_PROMOTED)) changed.settings.insert(setting);
+    }
     MORTAR_TRY(check_together(changed.settings));
     if (!cleanup_policy(changed.settings).deletes) {
         changed.retention = {.max_age_ms = 0, .max_bytes = 0, .drops_unsettled = false};

@@ -137,7 +137,8 @@ void LeaderOffice::build_handlers() {
     }
     queries_ = std::make_unique<QueryHandler>(env_, metadata_, partitions_, *messages_, *delivery_,
                                               *retention_, *view_,
-                                              std::bind_front(&LeaderOffice::progress_of, this));
+                                              std::bind_front(&LeaderOffice::progress_of, this),
+                                              std::bind_front(&LeaderOffice::mirror_status, this));
     groups_.set_provider(
         GroupKind::NATIVE,
         std::make_unique<NativeGroups>(env_.scheduler, metadata_, *delivery_, *retention_));
@@ -293,6 +294,10 @@ bool LeaderOffice::is_disk_full() const {
 PartitionProgress LeaderOffice::progress_of(const Topic& topic, const Partition& partition) const {
     if (compaction() == nullptr) return {};
     return report_progress(topic, partition, *compaction(), groups_);
+}
+
+std::optional<MirrorStatus> LeaderOffice::mirror_status(const Topic& topic) const {
+    return imports_ == nullptr ? stored_mirror_status(topic) : imports_->watch().status_of(topic);
 }
 
 }  // namespace mortar

@@ -10,6 +10,7 @@
 
 #include <memory>
 
+#include "core/base/mirror_status.h"
 #include "core/compact/compaction_options.h"
 #include "core/compact/compaction_status.h"
 #include "core/fiber/group.h"
@@ -64,6 +65,7 @@ class LeaderOffice final : public Office, public Gate {
     RetentionHold retention_hold(TopicId topic_id) const;
     bool is_disk_full() const;
     PartitionProgress progress_of(const Topic& topic, const Partition& partition) const;
+    std::optional<MirrorStatus> mirror_status(const Topic& topic) const;
 
   private:
     void build_services(LeaderEpoch leader_epoch);

@@ -52,14 +52,16 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 
 QueryHandler::QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                            MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                           const TopicView& view, ReportProgress report_progress)
+                           const TopicView& view, ReportProgress report_progress,
+                           ReportMirror report_mirror)
     : metadata_(metadata),
       partitions_(partitions),
       delivery_(delivery),
       retention_(retention),
       view_(view),
       reader_(env, view_, messages),
-      report_progress_(std::move(report_progress)) {}
+      report_progress_(std::move(report_progress)),
+      report_mirror_(std::move(report_mirror)) {}
 
 Result<void> QueryHandler::handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at,
                                   Reply reply, const Permissions* viewer, wire::TopicIds ids) {
@@ -141,6 +143,7 @@ Result<wire::TopicDescription> QueryHandler::describe_topic(Fiber& fiber, const 
         MORTAR_TRY(view_.wait_for_available_ends(fiber, topic_id, partitions));
     topic = MORTAR_TRY(view_.find(topic_id));
     wire::TopicDescription result{topic_id, topic->retention.policy, {}, {}, topic->settings};
+    result.mirror = report_mirror_(*topic);
     for (const PartitionIndex index : partitions) {
         const Sequence trimmed = topic->retention.trimmed_through(index.value);
         wire::PartitionDescription described{

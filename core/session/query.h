@@ -23,10 +23,11 @@ void conceal_group(RetentionHold& hold, std::string_view topic, const Permission
 class QueryHandler {
   public:
     using ReportProgress = std::function<PartitionProgress(const Topic&, const Partition&)>;
+    using ReportMirror = std::function<std::optional<MirrorStatus>(const Topic&)>;
 
     QueryHandler(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
                  MessageReader& messages, Delivery& delivery, RetentionService& retention,
-                 const TopicView& view, ReportProgress report_progress);
+                 const TopicView& view, ReportProgress report_progress, ReportMirror report_mirror);
 
     // viewer: limits LIST; null if the client may see everything. Returns the error that it responded with.
     Result<void> handle(Fiber& fiber, const QueryRequest& query, MonoTime arrived_at, Reply reply,
@@ -47,6 +48,7 @@ class QueryHandler {
     const TopicView& view_;
     TopicReader reader_;
     ReportProgress report_progress_;
+    ReportMirror report_mirror_;
 };
 
 }  // namespace mortar

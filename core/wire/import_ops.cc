@@ -57,6 +57,53 @@ void import_fields(auto& io, MaybeConst<ListMirrorGroups> auto& request) {
 void import_fields(auto& io, MaybeConst<DeleteMirrorOffsets> auto& request) {
     io(request.group, request.keys);
 }
+void import_fields(auto& io, MaybeConst<MirrorReport> auto& report) {
+    io(report.topic_id, report.source_ends, report.problem);
+}
+void import_fields(auto& io, MaybeConst<ImportedAcl> auto& acl) {
+    io(acl.user, acl.host, acl.resource_type, acl.is_prefix, acl.name, acl.operation,
+       acl.is_denial);
+}
+void import_fields(auto& io, MaybeConst<ReportMirrors> auto& request) {
+    io(request.valid_ms, request.reports);
+}
+void import_fields(auto& io, MaybeConst<PreviewPromotion> auto& request) {
+    io(request.topic_id);
+}
+void import_fields(auto& io, MaybeConst<ListGroupOffsets> auto& request) {
+    io(request.after, request.only_moved);
+}
+void import_fields(auto& io, MaybeConst<ReplaceMirrorOffsets> auto& request) {
+    io(request.group, request.offsets);
+}
+void import_fields(auto& io, MaybeConst<RehearsePromotion> auto& request) {
+    io(request.promotion);
+}
+void import_fields(auto&, MaybeConst<ListLogins> auto&) {}
+void import_fields(auto& io, MaybeConst<ImportAcls> auto& request) {
+    io(request.adds, request.acls);
+}
+void import_fields(auto& io, MaybeConst<GroupOffsetList::Offset> auto& offset) {
+    io(offset.partition, offset.offset, offset.origin.mark);
+}
+void import_fields(auto& io, MaybeConst<GroupOffsetList::Topic> auto& topic) {
+    io(topic.topic_id, topic.offsets);
+}
+void import_fields(auto& io, MaybeConst<GroupOffsetList::Group> auto& group) {
+    io(group.name, group.has_members, group.uses_other_topics, group.topics);
+}
+void import_fields(auto& io, MaybeConst<GroupOffsetList> auto& list) {
+    io(list.groups, list.next_after);
+}
+void import_fields(auto& io, MaybeConst<LoginList> auto& list) {
+    io(list.acl_count, list.token_count, list.users);
+}
+void import_fields(auto& io, MaybeConst<AclState> auto& state) {
+    io(state.exists, state.refusal);
+}
+void import_fields(auto& io, MaybeConst<Promotion> auto& promotion) {
+    io(promotion.is_recorded, promotion.is_rehearsal, promotion.end_sum, promotion.ends);
+}
 void import_fields(auto& io, MaybeConst<MirrorGroup> auto& group) {
     io(group.name, group.topic_ids);
 }
@@ -65,16 +112,19 @@ void import_fields(auto& io, MaybeConst<MirrorGroupList> auto& list) {
 }
 void import_fields(auto& io, MaybeConst<MirrorList> auto& list) {
     io(list.free_bytes, list.topics);
+    if (io.has_more()) io(list.action_count, list.group_free_bytes);
 }
 void import_fields(auto& io, MaybeConst<MirrorState> auto& state) {
     io(state.topic_id, state.is_mirror, state.source, state.fault, state.created_unix_ms,
        state.starts, state.ends);
+    if (io.has_more()) io(state.promotion, state.is_compacted);
 }
 
 class ImportWriter {
   public:
     explicit ImportWriter(ByteVector& bytes) : out_(bytes) {}
     void operator()(const auto&... fields) { (write(fields), ...); }
+    static bool has_more() { return true; }
 
   private:
     void write(bool flag) { out_.u8(flag ? 1 : 0); }
@@ -105,6 +155,7 @@ class ImportReader {
   public:
     explicit ImportReader(FieldReader& in) : in_(in) {}
     void operator()(auto&... fields) { (read(fields), ...); }
+    bool has_more() const { return in_.remaining() > 0; }
 
   private:
     void read(bool& flag) { flag = in_.one_of("flag", std::uint8_t{1}) != 0; }
@@ -191,6 +242,22 @@ ByteVector encode_result(const std::vector<MirrorRange>& result) {
     return encode_import_result(result);
 }
 
+ByteVector encode_result(const GroupOffsetList& result) {
+    return encode_import_result(result);
+}
+
+ByteVector encode_result(const LoginList& result) {
+    return encode_import_result(result);
+}
+
+ByteVector encode_result(const std::vector<AclState>& result) {
+    return encode_import_result(result);
+}
+
+ByteVector encode_starts(const std::vector<std::uint64_t>& result) {
+    return encode_import_result(result);
+}
+
 Result<MirrorList> decode_mirror_list(ByteSpan result) {
     return decode_import_result<MirrorList>(result);
 }
@@ -201,6 +268,22 @@ Result<MirrorGroupList> decode_mirror_groups(ByteSpan result) {
 
 Result<MirrorState> decode_mirror_state(ByteSpan result) {
     return decode_import_result<MirrorState>(result);
+}
+
+Result<GroupOffsetList> decode_group_offsets(ByteSpan result) {
+    return decode_import_result<GroupOffsetList>(result);
+}
+
+Result<LoginList> decode_logins(ByteSpan result) {
+    return decode_import_result<LoginList>(result);
+}
+
+Result<std::vector<AclState>> decode_acl_states(ByteSpan result) {
+    return decode_import_result<std::vector<AclState>>(result);
+}
+
+Result<std::vector<std::uint64_t>> decode_starts(ByteSpan result) {
+    return decode_import_result<std::vector<std::uint64_t>>(result);
 }
 
 Result<std::vector<MirrorRange>> decode_mirror_ranges(ByteSpan result) {

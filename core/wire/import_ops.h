@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "core/base/offset_origin.h"
 #include "core/base/result.h"
 #include "core/base/topic_settings.h"
 #include "core/wire/messages.h"
@@ -42,6 +43,23 @@ struct MirrorAge {
     std::vector<std::uint64_t> ends = {};
 };
 
+struct MirrorReport {
+    TopicId topic_id;
+    std::vector<std::uint64_t> source_ends = {};  // empty if they are not known
+    std::string problem = {};                     // why the copy cannot continue, or empty
+};
+
+// The numbers are Kafka's.
+struct ImportedAcl {
+    std::string user;
+    std::string host;
+    std::uint16_t resource_type = 0;
+    bool is_prefix = false;
+    std::string name = {};
+    std::uint16_t operation = 0;
+    bool is_denial = false;
+};
+
 // Returns a MirrorList.
 struct ListMirrors {};
 // Returns a MirrorState, also for a topic that is no mirror.
@@ -71,7 +89,7 @@ struct TrimMirror {
     TopicId topic_id;
     std::vector<std::uint64_t> starts = {};
 };
-// Sets offsets of a Kafka group. Those of a group that has had members in this cluster never go back.
+// Sets offsets of a Kafka group. One that a client has moved in this cluster stays, unless the new one has moved beyond it.
 struct CommitMirrorOffsets {
     std::string group;
     bool may_rewind = false;
@@ -97,15 +115,52 @@ struct DeleteMirrorOffsets {
     std::string group;
     std::vector<PartitionKey> keys = {};
 };
+// Tells the leader what a copier has seen at the source, for the mirrors' status.
+struct ReportMirrors {
+    std::uint64_t valid_ms = 0;  // within which it will report again
+    std::vector<MirrorReport> reports = {};
+};
+// Returns the starts that the mirror's partitions would have if its own retention limits applied now.
+struct PreviewPromotion {
+    TopicId topic_id;
+};
+// Returns a GroupOffsetList, of the groups that have offsets in mirrors or promoted topics.
+struct ListGroupOffsets {
+    std::string after = {};   // empty, or the next_after of the previous page
+    bool only_moved = false;  // only the offsets that clients have moved in mirrors
+};
+// As CommitMirrorOffsets, but it replaces any offset.
+struct ReplaceMirrorOffsets {
+    std::string group;
+    std::vector<MirrorOffset> offsets = {};
+};
+// A promotion that marks the topic as a rehearsal.
+struct RehearsePromotion {
+    PromoteMirror promotion;
+};
+// Returns a LoginList.
+struct ListLogins {};
+// Returns an AclState for each. If `adds`, it creates those that are valid and missing, in this order.
+struct ImportAcls {
+    bool adds = false;
+    std::vector<ImportedAcl> acls = {};
+};
 
 // The number of an action is its place here.
-using ImportRequest = std::variant<ListMirrors, DescribeMirror, DeclareMirror, AppendToMirrors,
-                                   ReadMirror, TrimMirror, CommitMirrorOffsets, StopMirror,
-                                   PromoteMirror, ListMirrorGroups, DeleteMirrorOffsets>;
+using ImportRequest =
+    std::variant<ListMirrors, DescribeMirror, DeclareMirror, AppendToMirrors, ReadMirror,
+                 TrimMirror, CommitMirrorOffsets, StopMirror, PromoteMirror, ListMirrorGroups,
+                 DeleteMirrorOffsets, ReportMirrors, PreviewPromotion, ListGroupOffsets,
+                 ReplaceMirrorOffsets, RehearsePromotion, ListLogins, ImportAcls>;
+// Release 0.4.0 has only the actions before ReportMirrors.
+inline constexpr std::uint16_t FIRST_IMPORT_ACTION_COUNT = 11;
 
 struct MirrorList {
     std::uint64_t free_bytes = 0;  // that the leader's disk can still take
     std::vector<std::string> topics = {};
+    // Release 0.4.0 sends neither of these.
+    std::uint16_t action_count = FIRST_IMPORT_ACTION_COUNT;
+    std::uint64_t group_free_bytes = UINT64_MAX;  // memory for new Kafka groups
 };
 
 struct MirrorGroup {
@@ -118,6 +173,46 @@ struct MirrorGroupList {
     std::string next_after = {};  // empty on the last page
 };
 
+struct GroupOffsetList {
+    struct Offset {
+        std::uint16_t partition = 0;
+        std::uint64_t offset = 0;
+        OffsetOrigin origin = {};
+    };
+    struct Topic {
+        TopicId topic_id;
+        std::vector<Offset> offsets = {};  // empty if members only subscribe to it
+    };
+    struct Group {
+        std::string name;
+        bool has_members = false;
+        bool uses_other_topics = false;
+        std::vector<Topic> topics = {};
+    };
+
+    std::vector<Group> groups = {};
+    std::string next_after = {};  // empty on the last page
+};
+
+struct LoginList {
+    std::uint32_t acl_count = 0;
+    std::uint32_t token_count = 0;        // of named tokens
+    std::vector<std::string> users = {};  // those with a password
+};
+
+struct AclState {
+    bool exists = false;
+    std::string refusal = {};  // why it cannot exist here, or empty
+};
+
+// Where a topic ended at its promotion.
+struct Promotion {
+    bool is_recorded = false;  // not by release 0.4.0
+    bool is_rehearsal = false;
+    std::uint64_t end_sum = 0;
+    std::vector<std::uint64_t> ends = {};  // empty if there was no room for them
+};
+
 struct MirrorState {
     TopicId topic_id;
     bool is_mirror = false;
@@ -127,6 +222,9 @@ struct MirrorState {
     // Of each partition. The ends are committed.
     std::vector<std::uint64_t> starts = {};
     std::vector<std::uint64_t> ends = {};
+    // Release 0.4.0 sends neither of these.
+    Promotion promotion = {};
+    bool is_compacted = false;
 };
 
 void encode(ByteVector& out, const ImportRequest& request);
@@ -135,10 +233,18 @@ Result<ImportRequest> decode_import_request(ByteSpan payload);
 ByteVector encode_result(const MirrorList& result);
 ByteVector encode_result(const MirrorGroupList& result);
 ByteVector encode_result(const MirrorState& result);
+ByteVector encode_result(const GroupOffsetList& result);
+ByteVector encode_result(const LoginList& result);
+ByteVector encode_result(const std::vector<AclState>& result);
+ByteVector encode_starts(const std::vector<std::uint64_t>& result);
 ByteVector encode_result(const std::vector<MirrorRange>& result);
 Result<MirrorList> decode_mirror_list(ByteSpan result);
 Result<MirrorGroupList> decode_mirror_groups(ByteSpan result);
 Result<MirrorState> decode_mirror_state(ByteSpan result);
+Result<GroupOffsetList> decode_group_offsets(ByteSpan result);
+Result<LoginList> decode_logins(ByteSpan result);
+Result<std::vector<AclState>> decode_acl_states(ByteSpan result);
+Result<std::vector<std::uint64_t>> decode_starts(ByteSpan result);
 Result<std::vector<MirrorRange>> decode_mirror_ranges(ByteSpan result);
 
 }  // namespace mortar::wire

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bitset>
 
+#include "core/base/cleanup_policy.h"
 #include "core/wire/codec.h"
 #include "core/wire/fields.h"
 
@@ -134,6 +135,23 @@ PartitionProgress take_progress(FieldReader& in) {
     return progress;
 }
 
+void put_mirror(ByteWriter& to, const MirrorStatus& mirror) {
+    to.u8(static_cast<std::uint8_t>(mirror.state));
+    to.u8(mirror.lag ? 1 : 0);
+    to.u64(mirror.lag.value_or(0));
+    put_text(to, mirror.cause);
+}
+
+// Nothing from release 0.4.0.
+std::optional<MirrorStatus> take_mirror(FieldReader& in) {
+    MirrorStatus mirror{in.one_of("state", MirrorStatus::State::UNKNOWN)};
+    const bool has_lag = take_bool(in, "has_lag");
+    if (const std::uint64_t lag = in.u64("lag"); has_lag) mirror.lag = lag;
+    mirror.cause = in.text("cause", in.u16("cause_len"));
+    if (in.has_failed()) return std::nullopt;
+    return mirror;
+}
+
 template <class Write>
 ByteVector written(const Write& write) {
     ByteVector bytes;
@@ -240,8 +258,9 @@ ByteVector encode_result(const TopicDescription& result) {
             to.u64(partition.size_bytes);
             to.u8(partition.is_available ? 1 : 0);
         });
-        const bool has_progress = !std::ranges::all_of(
-            result.partitions, &PartitionProgress::is_empty, &PartitionDescription::progress);
+        const bool has_progress =
+            result.mirror || !std::ranges::all_of(result.partitions, &PartitionProgress::is_empty,
+                                                  &PartitionDescription::progress);
         const bool has_more = has_progress || !result.settings.empty();
         if (result.hold.kind == RetentionHold::Kind::NONE && !has_more) return;
         to.u8(static_cast<std::uint8_t>(result.hold.kind));
@@ -250,6 +269,7 @@ ByteVector encode_result(const TopicDescription& result) {
         if (!has_progress) return;
         for (const PartitionDescription& partition : result.partitions)
             put_progress(to, partition.progress);
+        if (result.mirror) put_mirror(to, *result.mirror);
     });
 }
 
@@ -271,6 +291,7 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
         for (PartitionDescription& partition : topic.partitions)
             partition.progress = {};
     }
+    if (topic.settings.contains(SETTING_MIRROR_SOURCE)) topic.mirror = take_mirror(tail);
     return in.finish_with_tail(topic);
 }
 

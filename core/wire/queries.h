@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "core/base/group_kind.h"
+#include "core/base/mirror_status.h"
 #include "core/base/partition_progress.h"
 #include "core/base/result.h"
 #include "core/base/topic_settings.h"
@@ -65,6 +66,7 @@ struct TopicDescription {
     std::vector<PartitionDescription> partitions;
     RetentionHold hold = {};
     TopicSettings settings = {};
+    std::optional<MirrorStatus> mirror = {};
 };
 struct CursorDescription {
     Sequence next_seq;  // the first unsettled message

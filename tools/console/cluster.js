@@ -6,7 +6,7 @@ import { MSG_FLAG_TOMBSTONE, Op, encodeName, readContent } from "../js/src/proto
 import { Queries, READ_FLAG_GAPS, readGapEnds, readRetention, readRows } from "../js/src/queries.js";
 import { now } from "../js/src/time.js";
 import { readKafkaFields } from "./kafka_record.js";
-import { readProgress } from "./progress.js";
+import { readMirror, readProgress } from "./progress.js";
 
 export const QUERY_MS = 20000;
 const SOCKET_PATH = "/console/socket";
@@ -72,7 +72,8 @@ function readTopic(result) {
   const hold = readHold(result);
   const settings = result.left ? readRows(result, () => `${readText(result)}=${readText(result)}`) : [];
   const progress = partitions.map(({ partition }) => readProgress(result, partition));
-  return { id, retention, partitions, hold, settings, progress, compacts: progress.some(({ compaction }) => compaction) };
+  const mirror = result.left && settings.some((setting) => setting.startsWith("mirror.source=")) ? readMirror(result) : null;
+  return { id, retention, partitions, hold, settings, progress, mirror, compacts: progress.some(({ compaction }) => compaction) };
 }
 
 export class Cluster {

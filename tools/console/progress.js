@@ -1,11 +1,12 @@
-// The progress of a topic's compaction, and the transactions that hold its partitions back.
+// The progress of a topic's compaction, the transactions that hold its partitions back, and the copy into a mirror.
 import { decodeText } from "../js/src/bytes.js";
 import { make, notice, table } from "../../core/admin/page/dom.js";
-import { many, number, size, time, visible } from "../../core/admin/page/text.js";
+import { many, mirrorText, number, size, time, visible } from "../../core/admin/page/text.js";
 
 const HAS_COMPACTION = 1;
 const HAS_TRANSACTION = 2;
 const OPEN_ROW_COUNT_MAX = 8;
+const MIRROR_STATES = ["copying", "idle", "stopped"];
 
 /** @typedef {ReturnType<typeof readProgress>} Progress */
 
@@ -24,6 +25,18 @@ export function readProgress(result, partition) {
     ? { partition, producerId: readId(), first: result.u64(), ageMs: result.u64(), timeoutMs: result.u64(), id: readText() } : null;
   return { compaction, transaction };
 }
+
+/**
+ * What follows the partitions' entries if the topic is a mirror.
+ * @param {import("../js/src/bytes.js").FieldReader} result
+ */
+export function readMirror(result) {
+  const [state, hasLag, lag] = [MIRROR_STATES[result.u8()] ?? "unknown", result.u8(), result.u64()];
+  return { state, lag: hasLag ? lag : null, cause: decodeText(result.bytes(result.u16())) };
+}
+
+/** @param {ReturnType<typeof readMirror> | null} mirror */
+export const mirrorNotice = (mirror) => (mirror ? notice(mirror.state === "copying" ? "good" : "warn", `Read-only mirror: ${mirror.state}`, mirrorText(mirror)) : "");
 
 /** @type {import("../../core/admin/page/dom.js").Column<NonNullable<Progress["compaction"]>>[]} */
 const COMPACTION_COLUMNS = [

@@ -4,7 +4,7 @@ import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
 import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
 import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
-import { progressSections } from "./progress.js";
+import { mirrorNotice, progressSections } from "./progress.js";
 import { publishDialog } from "./publish_dialog.js";
 import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
 import { holdText, isDeadLetterTopic, number, policyText, size, time, visible } from "../../core/admin/page/text.js";
@@ -80,6 +80,7 @@ export async function topicView(cluster, route, refresh) {
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],
     ]),
     held ? notice("warn", "Messages are held back from retention", `${held.cause} ${held.advice}`) : "",
+    mirrorNotice(topic.mirror),
     ...progressSections(topic.progress),
     groups.warning,
     browser({ cluster, topic, groupNames: new Map(groups.native.map((group) => [group.id, group.name])) }, route, refresh),

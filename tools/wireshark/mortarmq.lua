@@ -125,7 +125,8 @@ local client = {
     values = {
         action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP", "CONFIGURE", "TRANSFER_LEADERSHIP" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
-        import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE" },
+        import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE", "LIST_GROUPS", "DELETE_OFFSETS", "REPORT",
+            "PREVIEW", "LIST_OFFSETS", "REPLACE_OFFSETS", "REHEARSE", "LIST_LOGINS", "ACLS" },
         group_action = { [0] = "LIST", "LIST_AFTER", "DESCRIBE", "SEEK", "DELETE" },
         group_kind = { [0] = "NATIVE", "KAFKA" },
         backup_action = { [0] = "MANIFEST", "LOG_START", "RECORDS", "END", "PARTIAL_MANIFEST" },

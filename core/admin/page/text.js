@@ -64,6 +64,12 @@ export function policyText({ maxAgeMs, maxBytes, whenSettled, dropsUnsettled }, 
   return parts.filter(Boolean).join(", ") || "keeps all";
 }
 
+/** @param {{ state: string, lag?: Count, cause?: string }} mirror */
+export function mirrorText({ state, lag, cause }) {
+  const behind = typeof lag === "number" ? `It lacks ${many(lag, "offset")} of its source, as last reported. ` : "";
+  return behind + (cause ? `Its copy cannot continue: ${cause}.` : state === "idle" ? "No copy is running." : "It refuses producers until its promotion.");
+}
+
 /**
  * What keeps messages that retention or a purge would remove.
  * @param {string} reason as /stats names it

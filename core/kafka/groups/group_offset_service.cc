@@ -2,10 +2,28 @@
 
 #include <algorithm>
 
+#include "core/base/offset_origin.h"
+
 namespace mortar::kafka {
 namespace {
 
 constexpr std::size_t COMMIT_BYTES_MAX = 8u << 20;
+
+// Until a mirror is promoted, an offset remembers the imported one that it follows from.
+void carry_origins(const Offsets& known, Offsets& offsets, const Catalog& catalog) {
+    for (auto& [key, next] : offsets) {
+        const auto last = known.find(key);
+        if (last == known.end()) continue;
+        const OffsetOrigin origin = OffsetOrigin::of_leader_epoch(last->second.leader_epoch);
+        if (origin == OffsetOrigin() ||
+            OffsetOrigin::of_leader_epoch(next.leader_epoch).is_imported())
+            continue;
+        if (const Topic* topic = topic_of(*last, catalog);
+            topic != nullptr && topic->cleanup.is_mirror)
+            next.leader_epoch = origin.after_commit(static_cast<std::uint64_t>(last->second.offset))
+                                    .as_leader_epoch();
+    }
+}
 
 }  // namespace
 
@@ -45,6 +63,7 @@ Code GroupOffsetService::prepare_offsets(std::string_view name, Offsets& offsets
                                          std::uint64_t token_id) {
     holds_.mark_read_from_start(name, offsets);
     const Offsets* known = groups_.offsets_of(name);
+    if (known != nullptr) carry_origins(*known, offsets, groups_.catalog());
     const auto needs_memory = [known](const auto& each) {
         if (known == nullptr) return true;
         const auto found = known->find(each.first);

@@ -28,7 +28,7 @@ class GroupOffsetService {
     Code wait_until_committed(Fiber& fiber);
 
   private:
-    // Checks their size, and completes their lowest offsets.
+    // Checks their size, and completes their lowest offsets and origins.
     Code prepare_offsets(std::string_view name, Offsets& offsets, std::uint64_t token_id);
 
     Env& env_;

@@ -8,13 +8,13 @@
 #include "core/kafka/groups/modern_group.h"
 #include "core/kafka/groups/protocol_change.h"
 #include "core/kafka/protocol/shown_name.h"
+#include "core/kafka/store/group_costs.h"
 
 namespace mortar::kafka {
 namespace {
 
 constexpr Duration FULL_WARNING_INTERVAL = seconds(60);
 constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
-constexpr std::size_t LIVE_GROUP_MEMORY_BYTES = 512;
 
 }  // namespace
 
@@ -151,7 +151,7 @@ std::optional<Stored> GroupRegistry::after_change(Position group) {
     entry.group->assert_invariants();
     try_to_make_classic(group);
     entry.used_at = env_.clock.now();
-    entry.size_bytes = LIVE_GROUP_MEMORY_BYTES + 2 * name.size() + entry.group->size_bytes();
+    entry.size_bytes = live_group_bytes(name.size()) + entry.group->size_bytes();
     topics_.on_changed(name, *entry.group);
     schedule(group);
     std::optional<Stored> stored;

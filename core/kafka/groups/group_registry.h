@@ -64,6 +64,7 @@ class GroupRegistry {
     void stop();
     bool is_stopped() const { return is_stopped_; }
 
+    const Catalog& catalog() const { return metadata_.catalog(); }
     const Groups& all() const { return groups_; }
     Position find(std::string_view name) { return groups_.find(name); }
     Position end() { return groups_.end(); }

@@ -13,8 +13,6 @@ namespace {
 constexpr std::size_t REPORT_SLICE_WORK = 128u << 10;
 constexpr std::size_t PARTITION_REPORT_WORK = 128;
 constexpr Duration REPORT_PAUSE = microseconds(300);
-// Marks an imported offset until a commit replaces it. No cluster reaches this epoch, so OffsetFetch reports none.
-constexpr std::int32_t IMPORTED_OFFSET_EPOCH = INT32_MAX;
 
 using NamedGroup = GroupRegistry::Groups::value_type;
 using PartitionReports = std::map<PartitionKey, PartitionReport>;
@@ -32,7 +30,7 @@ PartitionReports partitions_in_use(const Catalog& catalog,
         if (each.second.offset < 0 || topic_of(each, catalog) == nullptr) continue;
         PartitionReport& report = reports[each.first];
         report.offset = static_cast<std::uint64_t>(each.second.offset);
-        report.is_imported = each.second.leader_epoch == IMPORTED_OFFSET_EPOCH;
+        report.origin = OffsetOrigin::of_leader_epoch(each.second.leader_epoch);
     }
     return reports;
 }
@@ -163,10 +161,23 @@ std::vector<PartitionKey> imported_keys(const GroupImport& group, const Offsets&
     std::vector<PartitionKey> keys;
     for (const GroupImport::Offset& each : group.offsets) {
         const auto found = known.find(each.key);
-        if (found != known.end() && found->second.leader_epoch == IMPORTED_OFFSET_EPOCH)
+        if (found != known.end() &&
+            OffsetOrigin::of_leader_epoch(found->second.leader_epoch).is_imported())
             keys.push_back(each.key);
     }
     return keys;
+}
+
+bool outlasts_import(const CommittedOffset& last, std::uint64_t imported, GroupImport::Mode mode,
+                     bool has_members) {
+    if (mode == GroupImport::Mode::REPLACE || last.offset < 0) return false;
+    const auto own = static_cast<std::uint64_t>(last.offset);
+    const OffsetOrigin origin = OffsetOrigin::of_leader_epoch(last.leader_epoch);
+    // Otherwise the commit is repeated, so that the group does not expire. Members would make that fail.
+    if (own == imported) return has_members || !origin.is_imported();
+    if (origin.has_moved_here(own))
+        return own > imported || !origin.has_moved_at_source(own, imported);
+    return own > imported && mode == GroupImport::Mode::ADVANCE;
 }
 
 Error no_kafka_group() {
@@ -262,22 +273,23 @@ Result<void> KafkaGroupProvider::import_offsets(Fiber& fiber, const GroupImport&
     const GroupProtocol* present = coordinator.groups().find_protocol(group.name);
     const bool is_used_here = present != nullptr && present->summary().generation > 0;
     const Offsets* known = coordinator.groups().offsets_of(group.name);
-    if (group.deletes) {
+    if (group.mode == GroupImport::Mode::DELETE) {
         std::vector<PartitionKey> keys;
         if (known != nullptr && !is_used_here) keys = imported_keys(group, *known);
         return outcome_of_change(coordinator.offsets().delete_offsets(fiber, group.name, keys));
     }
+    const bool has_members = present != nullptr && !present->is_empty();
     Offsets offsets;
     for (const auto& [key, offset, metadata] : group.offsets) {
         // A leader epoch of the other cluster would stall consumers.
-        CommittedOffset next{static_cast<std::int64_t>(offset), IMPORTED_OFFSET_EPOCH,
+        CommittedOffset next{static_cast<std::int64_t>(offset), OffsetOrigin::IMPORTED,
                              std::string(metadata),
                              MORTAR_TRY(term->view.find(key.topic_id))->created_by};
         if (known != nullptr && known->contains(key)) {
             const CommittedOffset& last = known->at(key);
-            const bool stays = is_used_here ? last.offset >= next.offset
-                                            : last.offset > next.offset && !group.may_rewind;
-            if (stays && last.topic_created_by == next.topic_created_by) continue;
+            if (last.topic_created_by == next.topic_created_by &&
+                outlasts_import(last, offset, group.mode, has_members))
+                continue;
         }
         offsets[key] = std::move(next);
     }

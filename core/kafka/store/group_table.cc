@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/kafka/store/group_costs.h"
 #include "core/meta/kafka_offset_records.h"
 
 namespace mortar::kafka {
 namespace {
 
-constexpr std::size_t GROUP_MEMORY_BYTES = 512;
-constexpr std::size_t OFFSET_MEMORY_BYTES = 96;
 // With the longest metadata, a record of so many is about 1 MiB.
 constexpr std::size_t RESTATED_OFFSET_COUNT = 256;
 
@@ -86,7 +85,7 @@ bool GroupTable::apply(ByteSpan record) {
     const auto [type, name] = *head;
     const auto [at, is_new] = groups_.try_emplace(std::string(name));
     StoredGroup& group = at->second;
-    if (is_new) resize(group, 0, GROUP_MEMORY_BYTES + name.size());
+    if (is_new) resize(group, 0, stored_group_bytes(name.size()));
     if (type == GroupRecord::OFFSETS || type == GroupRecord::MEMBERSHIP) group.usage.idle_ms = 0;
     switch (type) {
         case GroupRecord::OFFSETS:

@@ -242,6 +242,10 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_compaction_key_map_bytes gauge
 # HELP mortarmq_transaction_age_seconds Age of the oldest transaction that holds a partition back.
 # TYPE mortarmq_transaction_age_seconds gauge
+# HELP mortarmq_mirror_state 0 while a mirror is being copied, 1 while no copy runs, 2 if its copy cannot continue.
+# TYPE mortarmq_mirror_state gauge
+# HELP mortarmq_mirror_lag Offsets of the source that a mirror lacks, as of the last report of its copy.
+# TYPE mortarmq_mirror_lag gauge
 )");
 }
 

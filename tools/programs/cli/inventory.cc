@@ -49,6 +49,7 @@ ordered_json topic_json(const std::string& name, const wire::TopicDescription& t
                               {"removed", removed},
                               {"retention", retention},
                               {"partition_list", partitions}};
+    if (topic.mirror) described["mirror"] = mirror_json(*topic.mirror);
     for (const auto& [setting, value] : topic.settings)
         described["settings"][setting] = value;
     return described;

@@ -31,6 +31,10 @@ bool has_policy(const ordered_json& topic) {
     return !policy.keeps_everything();
 }
 
+bool is_mirror(const ordered_json& topic) {
+    return topic.contains("mirror");
+}
+
 // A group by its name, and anything else in parentheses.
 ordered_json holder_column(const ordered_json& retention) {
     ordered_json group = field_or_null(retention, "held_by");
@@ -67,7 +71,7 @@ void explain_missing_groups(Fiber& fiber, const Session& session, const std::str
         may_be_hidden ? " that this token may see" : "");
 }
 
-// Only the leader knows held_by. A follower's list is still worth printing when the leader does not answer.
+// Only the leader knows held_by and the state of mirrors. A follower's list is still worth printing when the leader does not answer.
 void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& topics) {
     GlobalOptions options = session.options;
     options.connect_timeout = seconds(1);
@@ -86,7 +90,9 @@ void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& top
             return;
         }
     }
-    print_stderr("mortarmq: held_by is unknown: the leader's admin server was not reached\n");
+    print_stderr(
+        "mortarmq: {} is unknown: the leader's admin server was not reached\n",
+        std::any_of(topics.begin(), topics.end(), is_mirror) ? "the state of mirrors" : "held_by");
 }
 
 ordered_json topic_row(const ordered_json& topic, bool is_json) {
@@ -96,7 +102,12 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
                         {"state", topic.at("state")}, {"created_epoch", topic.at("created_epoch")},
                         {"size_bytes", size},         {"removed", field_or_null(topic, "removed")},
                         {"retention", retention}};
+    if (is_mirror(topic)) row["mirror"] = topic.at("mirror");
     if (is_json) return row;
+    const ordered_json mirror = field_or_null(topic, "mirror");
+    if (is_mirror(topic) && row.at("state") == "active")
+        row["state"] = "mirror-" + as_column(field_or_null(mirror, "state"));
+    row["mirror_lag"] = field_or_null(mirror, "lag");
     row["size"] = size_column(size);
     if (retention.is_object())
         row["retention"] = policy_text(policy_of(retention), retention.contains("compact"));
@@ -161,6 +172,7 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         rows);
     for (const auto& setting : settings.items())
         print_stderr("setting {}={}\n", as_column(setting.key()), as_column(setting.value()));
+    if (is_mirror(topic)) explain_mirror(topic.at("mirror"));
     for (const ordered_json& row : rows)
         explain_progress(row);
     const ordered_json retention = field_or_null(topic, "retention");
@@ -177,7 +189,9 @@ int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
     ordered_json& topics = std::get<ordered_json>(page);
     const bool shows_holders =
         (arguments.wide || session.options.json) && session.answered_by.is_admin;
-    if (shows_holders && std::any_of(topics.begin(), topics.end(), has_policy))
+    const bool has_mirror = std::any_of(topics.begin(), topics.end(), is_mirror);
+    if ((shows_holders && std::any_of(topics.begin(), topics.end(), has_policy)) ||
+        (has_mirror && session.answered_by.is_admin))
         prefer_leaders_list(fiber, session, topics);
     ordered_json rows = ordered_json::array();
     for (const ordered_json& topic : topics) {
@@ -187,6 +201,7 @@ int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
     }
     std::vector<const char*> columns = {"name", "partitions", "state", "created_epoch"};
     if (arguments.wide) columns.insert(columns.end(), {"size", "removed", "retention", "held_by"});
+    if (arguments.wide && has_mirror) columns.push_back("mirror_lag");
     print_table(session.options, columns, rows);
     return EXIT_DONE;
 }

@@ -57,4 +57,18 @@ void explain_progress(const ordered_json& partition) {
         print_stderr("partition {}: {}\n", index, transaction_text(partition.at("transaction")));
 }
 
+ordered_json mirror_json(const MirrorStatus& mirror) {
+    std::string text;
+    JsonWriter writer(text);
+    mirror.write_json(writer);
+    return ordered_json::parse(text);
+}
+
+void explain_mirror(const ordered_json& mirror) {
+    std::string text = "read-only mirror: " + as_column(field_or_null(mirror, "state"));
+    if (mirror.contains("lag")) text += ", lag " + as_column(mirror.at("lag"));
+    if (mirror.contains("cause")) text += ": " + as_column(mirror.at("cause"));
+    print_stderr("{}\n", text);
+}
+
 }  // namespace mortar::cli

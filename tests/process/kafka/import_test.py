@@ -13,11 +13,12 @@ from migration_case import MigrationCase
 sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
 from batches import crc32c
 from certificates import Authority, openssl
+from chromium import Chromium
 from wire_version2 import Connection, sized, take_sized
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/migration.md"
 IMPORT, OK = 0x18, 0x09
-DECLARE, APPEND, COMMIT, STOP, PROMOTE = 2, 3, 6, 7, 8
+DECLARE, APPEND, COMMIT, STOP, PROMOTE, REPORT = 2, 3, 6, 7, 8, 11
 FAR = 5 << 32
 
 
@@ -27,7 +28,7 @@ def batch(deltas, last_delta=None, attributes=0, max_timestamp=7, producer=-1):
     return struct.pack(">I", crc32c(body)) + body
 
 
-class Operation(MigrationCase):
+class OperationCase(MigrationCase):
     def ask(self, action, fields, refusal=None):
         with contextlib.closing(Connection(self.cluster.addresses)) as connection:
             connection.socket.sendall(sized(">I", bytes([IMPORT, action]) + fields))
@@ -38,6 +39,34 @@ class Operation(MigrationCase):
     def declare(self, topic=b"t", source=b"there", setting=b"retention.ms", refusal=None):
         settings = b"\0\1" + sized(">H", setting) + sized(">H", b"60000")
         return self.ask(DECLARE, sized(">H", topic) + bytes(4) + sized(">H", source) + b"\0\1" + settings, refusal)[:4]
+
+    def report(self, topic: bytes, source_end: int, problem: bytes = b"") -> None:
+        self.ask(REPORT, struct.pack(">QH", 3_600_000, 1) + topic + struct.pack(">HQ", 1, source_end) + sized(">H", problem))
+
+
+class Console(OperationCase):
+    def test_a_mirror_shows_its_state_and_lag(self) -> None:
+        self.start(admin_console=True)
+        self.report(self.declare(), 1200, b"<b>it is gone")
+        page = self.enterContext(contextlib.closing(Chromium()))
+        page.open(f"http://{self.cluster.leader().admin}/")
+        page.says("#topics", "mirror stopped")
+        page.evaluate("location.hash = 'topic=t'")
+        page.says(".console .verdict", "It lacks 1,200 offsets of its source, as last reported. Its copy cannot continue: <b>it is gone.")
+
+
+class Operation(OperationCase):
+    def test_the_command_line_shows_a_mirrors_state_and_lag(self) -> None:
+        def by_client_port(*arguments: str) -> str:
+            return self.run_program(BIN / "mortarmq", "--addr", self.cluster.addresses, *arguments)
+
+        self.start()
+        topic = self.declare()
+        for cli in (self.cluster.cli, by_client_port):
+            for problem, state in ((b"", "mirror-copying"), (b"it is gone", "mirror-stopped")):
+                self.report(topic, 12, problem)
+                row = cli("topics", "list", "--wide").rstrip("\n").split("\t")
+                self.assertEqual((row[2], row[-1]), (state, "12"))
 
     def test_a_mirror_takes_only_what_continues_it(self):
         self.start().create_topic("ordinary")
@@ -146,6 +175,7 @@ class Program(MigrationCase):
                 (java.replace("Plain", "Other"), 2, "PlainLoginModule"),
                 (plain + "security.protocol=TLS", 2, "security.protocol"),
                 (plain + "secret", 2, "line 8"),
+                (f"{java}ssl.truststore.location={self.root}/JKS\nssl.key.password\nsecret", 0, "ignoring line 12"),
                 (plain + "sasl.password=wrong", 4, "SASL authentication"),
                 (java, 4, "certificate verify failed")):
             with self.subTest(text):

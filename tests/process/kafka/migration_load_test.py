@@ -160,7 +160,7 @@ class Kills(LoadCase):
                 self.assertTrue(self.contents(topic) == self.contents(topic, **self.there), topic)
         self.write("plain0", ["there"])
         self.produce("plain0", [{"value": "here", "partition": 0}])
-        self.migrate("verify", "--topic", "plain0", code=1, says="another value")
+        self.migrate("verify", "--topic", "plain0", code=1, says="the source has grown by 1 offset since the promotion")
 
 
 class Speed(LoadCase):

@@ -1,15 +1,17 @@
-// `check` reports what would not work here, and estimates the disk space. It changes neither side.
+// `check` reports what would not work here or be lost, and estimates the disk space and memory. It changes neither side.
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "core/base/cleanup_policy.h"
 #include "core/base/quantity.h"
+#include "core/kafka/store/group_costs.h"
 #include "core/meta/catalog.h"
 #include "core/service/setting_definitions.h"
 #include "tools/programs/cli/text.h"
-#include "tools/programs/migrate/migration.h"
+#include "tools/programs/migrate/assessment.h"
 #include "tools/programs/migrate/range_builder.h"
+#include "tools/programs/migrate/retention_risk.h"
 #include "tools/programs/migrate/source_reader.h"
 
 namespace mortar::migrate {
@@ -24,12 +26,24 @@ std::uint64_t offset_count(const SourcePartition& partition) {
     return partition.stable_end - partition.start;
 }
 
-// librdkafka cannot ask for a log's size, so samples of the longest partition are encoded as `copy` would encode them.
-class SizeEstimator {
+class Sampler {
   public:
-    SizeEstimator(const Options& options, std::unique_ptr<SourceReader> reader)
+    Sampler(const Options& options, std::unique_ptr<SourceReader> reader)
         : options_(options), reader_(std::move(reader)) {}
 
+    // As a RecordProbe.
+    Result<bool> has_record(const SourceTopic& topic, std::uint16_t partition, std::uint64_t offset,
+                            std::uint64_t end) {
+        MORTAR_TRY(reader_->start(topic, partition, offset));
+        const SourceEvent& event = *MORTAR_TRY(reader_->next());
+        // A partition that cannot be read now may have one.
+        const bool has_none = event.kind == SourceEvent::Kind::END ||
+                              (event.kind == SourceEvent::Kind::RECORD && event.offset >= end);
+        reader_->stop_all();
+        return !has_none;
+    }
+
+    // librdkafka cannot ask for a log's size, so samples of the longest partition are encoded as `copy` would encode them.
     Result<std::uint64_t> estimate(SourceTopic& topic) {
         const auto longest = std::ranges::max_element(topic.partitions, {}, offset_count);
         const auto index = static_cast<std::uint16_t>(longest - topic.partitions.begin());
@@ -79,13 +93,11 @@ class SizeEstimator {
     kafka::CodecPool codecs_;
 };
 
-void print_warnings(const SourceTopic& topic) {
-    const auto warn = [&topic](const std::string& text) {
-        print_result(fmt::format("warning: topic {}: {}", topic.name, text));
+void assess_copying(const TopicPair& topic, Findings& findings) {
+    if (topic.has_promotion) return;
+    const auto warn = [&](const std::string& text) {
+        findings.warn(fmt::format("topic {}: {}", topic.name, text));
     };
-    const CopiedSettings copied = copied_settings(topic);
-    for (const std::string& reason : copied.dropped)
-        warn("a setting will be left out: " + reason);
     TopicSettings all;
     for (const SourceSetting& setting : topic.settings)
         all[setting.name] = setting.value;
@@ -103,82 +115,165 @@ void print_warnings(const SourceTopic& topic) {
         warn("it has an open transaction or a running producer, which must end before promote");
 }
 
-// Returns the number of problems.
-Result<std::size_t> check_groups(const Migration& migration) {
-    std::vector<SourceGroup> groups;
-    const auto list_groups = [&]() -> Result<void> {
-        groups = MORTAR_TRY(migration.source.list_groups());
-        return {};
-    };
-    MORTAR_TRY(migration.source.retry(list_groups));
-    std::size_t problem_count = 0;
-    for (const SourceGroup& group : groups) {
-        const auto is_too_long = [&](const auto& each) {
-            return migration.options.selects(each.first.first) &&
-                   each.second.metadata.size() > wire::IMPORTED_METADATA_BYTES_MAX;
-        };
-        if (std::ranges::any_of(group.offsets, is_too_long)) {
-            print_result(fmt::format("group {}: an offset has more than 4096 bytes of metadata",
-                                     group.name));
-            ++problem_count;
-        }
-        if (group.has_unknown_protocol)
-            print_result(
-                fmt::format("warning: group {}: it is a share group or uses "
-                            "group.protocol=streams, and MortarMQ serves neither",
-                            group.name));
+// Of what is not here yet.
+std::uint64_t group_memory_bytes(const GroupPlan& plan, const HeldGroups& held) {
+    const SourceGroup& group = plan.followed;
+    const auto here = held.find(group.name);
+    std::uint64_t bytes = 0;
+    for (const auto& [key, committed] : group.offsets) {
+        if (here == held.end() || !here->second.offsets.contains(key))
+            bytes += kafka::OFFSET_MEMORY_BYTES + committed.metadata.size();
     }
-    print_result(fmt::format("{}, {} with members", cli::counted(groups.size(), "group"),
-                             std::ranges::count_if(groups, &SourceGroup::has_members)));
-    return problem_count;
+    if (bytes == 0 || here != held.end()) return bytes;
+    return bytes + kafka::stored_group_bytes(group.name.size()) +
+           kafka::live_group_bytes(group.name.size());
 }
 
-}  // namespace
+class Checker {
+  public:
+    Checker(const Migration& migration, bool has_target, std::unique_ptr<SourceReader> reader)
+        : migration_(migration),
+          has_target_(has_target),
+          sampler_(migration.options, std::move(reader)) {}
 
-Result<int> run_check(const Migration& migration, bool has_target) {
-    std::vector<TopicPair> topics = MORTAR_TRY(migration.survey(has_target));
-    SizeEstimator sizes(migration.options, MORTAR_TRY(SourceReader::open(
-                                               migration.source, SourceReader::Use::SAMPLE)));
-    std::uint64_t needed_bytes = 0;
-    for (TopicPair& topic : topics) {
-        if (!topic.problem.empty()) continue;
+    Result<int> run() {
+        topics_ = MORTAR_TRY(migration_.survey(has_target_));
+        std::uint64_t disk_bytes = 0;
+        for (TopicPair& topic : topics_) {
+            if (topic.problem.empty()) disk_bytes += MORTAR_TRY(check_size(topic));
+        }
+        const std::uint64_t memory_bytes = MORTAR_TRY(check_groups());
+        for (const TopicPair& topic : topics_) {
+            assess_copying(topic, findings_);
+            if (topic.problem.empty() && !topic.is_promoted()) MORTAR_TRY(check_retention(topic));
+        }
+        MORTAR_TRY(assess_remainder(migration_, topics_, has_target_, findings_));
+        const std::size_t risk_count = findings_.print(print_result);
+        problem_count_ += print_problems(topics_);
+        MORTAR_TRY(check_room(disk_bytes, memory_bytes));
+        print_result(fmt::format("{}, {}{}", cli::counted(topics_.size(), "topic"),
+                                 cli::counted(problem_count_, "problem"),
+                                 refusal_note(risk_count)));
+        return problem_count_ == 0 ? cli::EXIT_DONE : EXIT_PROBLEMS;
+    }
+
+  private:
+    static std::string refusal_note(std::size_t risk_count) {
+        return risk_count == 0
+                   ? ""
+                   : ", " + cli::counted(risk_count, "risk") + " that promote would refuse";
+    }
+
+    // Returns the bytes that are left to copy.
+    Result<std::uint64_t> check_size(TopicPair& topic) {
+        SourceTopic rest = topic;
         for (std::uint16_t i = 0; i < topic.shared_count(); ++i) {
-            SourcePartition& partition = topic.partitions[i];
+            SourcePartition& partition = rest.partitions[i];
             partition.start =
                 std::clamp(topic.mirror().ends[i], partition.start, partition.stable_end);
         }
-        const std::uint64_t bytes = MORTAR_TRY(sizes.estimate(topic));
-        needed_bytes += bytes;
+        const std::uint64_t bytes = MORTAR_TRY(sampler_.estimate(rest));
+        topic.problem = rest.problem;
         print_result(
             fmt::format("{}: {}{}, about {} to copy", topic.name,
                         cli::counted(topic.partitions.size(), "partition"),
                         cleanup_policy(copied_settings(topic).kept).compacts ? ", compacted" : "",
                         rounded_size_text(bytes)));
+        return bytes;
     }
-    std::size_t problem_count = MORTAR_TRY(check_groups(migration));
-    std::ranges::for_each(topics, print_warnings);
-    if (const std::size_t count = migration.source.count_acls(); count > 0)
-        print_result(fmt::format("warning: the source has {}; ACLs and users are not copied",
-                                 cli::counted(count, "ACL")));
-    problem_count += print_problems(topics);
-    if (topics.size() >= TOPIC_PAIR_COUNT_MAX) {
-        print_result(fmt::format("a cluster with Kafka groups has at most {} topics",
-                                 TOPIC_PAIR_COUNT_MAX - 1));
-        ++problem_count;
+
+    // Returns the memory that they still need.
+    Result<std::uint64_t> check_groups() {
+        std::vector<SourceGroup> groups;
+        const auto list_groups = [&]() -> Result<void> {
+            groups = MORTAR_TRY(migration_.list_groups(topics_));
+            return {};
+        };
+        MORTAR_TRY(migration_.source.retry(list_groups));
+        const HeldGroups held = MORTAR_TRY(list_held_groups(migration_.target, topics_, false));
+        plans_ = plan_groups(migration_.options, topics_, groups, held, findings_);
+        std::uint64_t memory_bytes = 0;
+        for (const GroupPlan& plan : plans_)
+            memory_bytes += group_memory_bytes(plan, held);
+        const auto is_too_long = [this](const auto& each) {
+            return migration_.options.selects(each.first.first) &&
+                   each.second.metadata.size() > wire::IMPORTED_METADATA_BYTES_MAX;
+        };
+        for (const SourceGroup& group : groups) {
+            if (std::ranges::any_of(group.offsets, is_too_long))
+                report_problem(fmt::format(
+                    "group {}: an offset has more than 4096 bytes of metadata", group.name));
+        }
+        print_result(fmt::format("{}, {} with members", cli::counted(groups.size(), "group"),
+                                 std::ranges::count_if(groups, &SourceGroup::has_members)));
+        return memory_bytes;
     }
-    std::string room = "--addr checks a cluster too";
-    if (has_target) {
-        const ByteVector listed = MORTAR_TRY(migration.target.ask(wire::ListMirrors{}));
-        const std::uint64_t free_bytes = MORTAR_TRY(wire::decode_mirror_list(listed)).free_bytes;
-        room = fmt::format("the leader has room for {}{}", free_bytes < needed_bytes ? "only " : "",
-                           rounded_size_text(free_bytes));
-        if (free_bytes < needed_bytes) ++problem_count;
+
+    Result<void> check_retention(const TopicPair& topic) {
+        SourceTopic sampled = topic;
+        std::uint64_t bytes = 0;
+        if (limit_of(topic, SETTING_RETENTION_BYTES))
+            bytes = MORTAR_TRY(sampler_.estimate(sampled));
+        std::vector<std::uint64_t> starts = estimate_starts(topic, bytes);
+        MORTAR_TRY(raise_past_expired(migration_.source, topic, starts));
+        return find_unread(topic, starts, plans_,
+                           std::bind_front(&Sampler::has_record, &sampler_, std::cref(topic)),
+                           findings_);
     }
-    print_result(fmt::format("disk needed on each node: about {}; {}",
-                             rounded_size_text(needed_bytes), room));
-    print_result(fmt::format("{}, {}", cli::counted(topics.size(), "topic"),
-                             cli::counted(problem_count, "problem")));
-    return problem_count == 0 ? cli::EXIT_DONE : EXIT_PROBLEMS;
+
+    Result<void> check_room(std::uint64_t disk_bytes, std::uint64_t memory_bytes) {
+        if (topics_.size() >= TOPIC_PAIR_COUNT_MAX)
+            report_problem(fmt::format("a cluster with Kafka groups has at most {} topics",
+                                       TOPIC_PAIR_COUNT_MAX - 1));
+        std::optional<std::uint64_t> free_disk_bytes;
+        std::optional<std::uint64_t> free_memory_bytes;
+        if (has_target_) {
+            const wire::MirrorList listed = MORTAR_TRY(migration_.target.list());
+            free_disk_bytes = listed.free_bytes;
+            if (listed.group_free_bytes != UINT64_MAX) free_memory_bytes = listed.group_free_bytes;
+        }
+        if (memory_bytes > 0)
+            compare_room("memory needed for the groups", memory_bytes, free_memory_bytes,
+                         ": raise memory_max_bytes, or leave groups out with --exclude-group");
+        compare_room("disk needed on each node", disk_bytes, free_disk_bytes, "");
+        return {};
+    }
+
+    void compare_room(std::string_view what, std::uint64_t needed_bytes,
+                      std::optional<std::uint64_t> free_bytes, std::string_view remedy) {
+        const std::string need =
+            fmt::format("{}: about {}; ", what, rounded_size_text(needed_bytes));
+        if (!free_bytes) {
+            print_result(need + (has_target_ ? "the leader's room could not be seen"
+                                             : "--addr checks a cluster too"));
+        } else if (*free_bytes >= needed_bytes) {
+            print_result(need + "the leader has room for " + rounded_size_text(*free_bytes));
+        } else {
+            report_problem(fmt::format("{}the leader has room for only {}{}", need,
+                                       rounded_size_text(*free_bytes), remedy));
+        }
+    }
+
+    void report_problem(const std::string& text) {
+        print_result(text);
+        ++problem_count_;
+    }
+
+    const Migration& migration_;
+    bool has_target_;
+    Sampler sampler_;
+    Findings findings_{migration_.options.accepted};
+    std::vector<TopicPair> topics_;
+    std::vector<GroupPlan> plans_;
+    std::size_t problem_count_ = 0;
+};
+
+}  // namespace
+
+Result<int> run_check(const Migration& migration, bool has_target) {
+    std::unique_ptr<SourceReader> reader =
+        MORTAR_TRY(SourceReader::open(migration.source, SourceReader::Use::SAMPLE));
+    return Checker(migration, has_target, std::move(reader)).run();
 }
 
 }  // namespace mortar::migrate

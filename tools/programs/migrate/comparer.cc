@@ -42,6 +42,7 @@ class PartitionScan {
         : key_(topic.key(partition)),
           end_(topic.mirror().ends[partition]),
           compacts_(cleanup_policy(copied_settings(topic).kept).compacts),
+          may_lack_any_(!topic.mirror().is_mirror && (compacts_ || topic.mirror().is_compacted)),
           slice_(slice),
           slice_count_(slice_count) {}
 
@@ -81,7 +82,8 @@ class PartitionScan {
         if (record.offset >= end_) return {};
         if (copy.offset() != record.offset) {
             MORTAR_TRY(on_one_side(record.offset, record.message, "is missing here"));
-            if (key && !record.message.value && hash_of(*key) % slice_count_ == slice_)
+            if (!may_lack_any_ && key && !record.message.value &&
+                hash_of(*key) % slice_count_ == slice_)
                 missed_tombstones_.insert(hash_of(*key));
             return {};
         }
@@ -94,6 +96,7 @@ class PartitionScan {
 
     Result<void> on_one_side(std::uint64_t offset, const kafka::Message& message,
                              std::string_view otherwise) {
+        if (may_lack_any_) return {};
         if (!compacts_) return difference(offset, otherwise);
         if (!message.key) return {};
         const std::size_t hash = hash_of(*message.key);
@@ -148,6 +151,7 @@ class PartitionScan {
     PartitionKey key_;
     std::uint64_t end_;
     bool compacts_;
+    bool may_lack_any_;  // both sides compact by themselves, and remove their tombstones
     std::size_t slice_;
     std::size_t slice_count_;
     std::unordered_map<std::size_t, std::uint64_t>
@@ -168,12 +172,8 @@ Result<std::uint64_t> Comparer::compare(TopicPair& topic) {
         if (compared.is(ErrorCode::DAMAGED)) {
             MORTAR_TRY(migration_.stop(topic, compared.error().detail));
         } else if (compared.is(ErrorCode::OUT_OF_RANGE)) {
-            SourceTopic now = topic;
-            Source& source = migration_.source;
-            MORTAR_TRY(source.retry([&] { return source.fill_offsets(std::span(&now, 1)); }));
-            if (now.partitions[i].start > topic.partitions[i].start) {
-                topic.partitions[i].start = now.partitions[i].start;
-            } else if (++failure_count < SCAN_ATTEMPTS_MAX) {
+            if (MORTAR_TRY(refresh_start(topic, i))) continue;
+            if (++failure_count < SCAN_ATTEMPTS_MAX) {
                 std::this_thread::sleep_for(SCAN_PAUSE);
             } else {
                 topic.problem = fmt::format("partition {}: {}", i, compared.error().detail);
@@ -185,6 +185,22 @@ Result<std::uint64_t> Comparer::compare(TopicPair& topic) {
         }
     }
     return equal_count;
+}
+
+Result<bool> Comparer::refresh_start(TopicPair& topic, std::uint16_t partition) {
+    SourceTopic now = topic;
+    Source& source = migration_.source;
+    MORTAR_TRY(source.retry([&] { return source.fill_offsets(std::span(&now, 1)); }));
+    std::uint64_t start = now.partitions[partition].start;
+    if (!topic.mirror().is_mirror) {
+        const std::optional<wire::MirrorState> here =
+            MORTAR_TRY(migration_.target.describe(topic.name));
+        if (here && partition < here->starts.size())
+            start = std::max(start, here->starts[partition]);
+    }
+    if (start <= topic.partitions[partition].start) return false;
+    topic.partitions[partition].start = start;
+    return true;
 }
 
 Result<std::uint64_t> Comparer::compare_partition(TopicPair& topic, std::uint16_t partition) {

@@ -1,5 +1,5 @@
 // Comparer compares topics with their sources, which may be written, trimmed and compacted meanwhile. A difference stops the mirror
-// (Migration::stop). What has not been copied yet is no difference.
+// (Migration::stop). What has not been copied yet is no difference, nor what retention and compaction have removed from a promoted topic.
 // Errors: those of SourceReader and Target.
 #pragma once
 
@@ -28,6 +28,8 @@ class Comparer {
     using Probes = std::map<TopicPartition, Probe>;
 
     Result<std::uint64_t> compare_partition(TopicPair& topic, std::uint16_t partition);
+    // Whether retention has moved it.
+    Result<bool> refresh_start(TopicPair& topic, std::uint16_t partition);
     Result<void> run_probes(Probes probes);
     Result<void> compare_probed(TopicPair& topic, const SourceEvent& record);
 

@@ -9,6 +9,7 @@
 #include "core/base/quantity.h"
 #include "tools/programs/cli/text.h"
 #include "tools/programs/migrate/comparer.h"
+#include "tools/programs/migrate/group_plan.h"
 #include "tools/programs/migrate/record_pump.h"
 
 namespace mortar::migrate {
@@ -24,6 +25,10 @@ constexpr auto PUMP_SLICE = 250ms;
 constexpr auto PROGRESS_INTERVAL = 2s;
 constexpr auto RESTART_PAUSE = 500ms;
 constexpr auto ONCE_PATIENCE = 120s;
+// A mirror counts as idle after the time of this many rounds, plus the grace.
+constexpr int MISSED_ROUND_COUNT = 3;
+constexpr auto REPORT_GRACE = 5s;
+constexpr std::size_t MIRRORS_PER_REPORT = 512;
 
 // The other errors pass, or the next round finds the topic that they concern.
 bool ends_copy(const Error& error) {
@@ -77,10 +82,11 @@ class Copier {
             MORTAR_TRY(pump_.flush());
             const SteadyClock::time_point began = SteadyClock::now();
             MORTAR_TRY(run_round());
-            if (is_done()) return {};
+            if (is_done()) return report_mirrors({});
             const SteadyClock::time_point next_round =
                 SteadyClock::now() + std::clamp((SteadyClock::now() - began) * TIME_PER_ROUND_TIME,
                                                 ROUND_INTERVAL_MIN, ROUND_INTERVAL_MAX);
+            MORTAR_TRY(report_mirrors((next_round - began) * MISSED_ROUND_COUNT + REPORT_GRACE));
             do {
                 MORTAR_TRY(pump_.run_until(SteadyClock::now() + PUMP_SLICE));
                 show_progress();
@@ -113,6 +119,26 @@ class Copier {
         Result<void> copied = copy_groups();
         if (options_.once && is_done()) return copied;
         note_once("groups", copied.ok() ? "" : copied.error().detail);
+        return {};
+    }
+
+    // valid: within which the next report will follow.
+    Result<void> report_mirrors(SteadyClock::duration valid) const {
+        for (auto next = topics_.begin();
+             next != topics_.end() && migration_.target.is_current();) {
+            wire::ReportMirrors request{static_cast<std::uint64_t>(valid / 1ms)};
+            for (; next != topics_.end() && request.reports.size() < MIRRORS_PER_REPORT; ++next) {
+                if (!next->here || !next->here->is_mirror ||
+                    next->here->source != migration_.source.cluster_id())
+                    continue;
+                // The offsets of a topic are read only if its settings could be.
+                request.reports.push_back(
+                    {next->here->topic_id,
+                     next->settings.empty() ? std::vector<std::uint64_t>() : stable_ends(*next),
+                     next->problem.substr(0, wire::MIRROR_TEXT_BYTES_MAX)});
+            }
+            MORTAR_TRY(migration_.target.ask(std::move(request)));
+        }
         return {};
     }
 
@@ -165,10 +191,13 @@ class Copier {
     }
 
     Result<void> copy_groups() {
-        const std::vector<SourceGroup> groups = MORTAR_TRY(migration_.groups_of(topics_));
+        std::vector<SourceGroup> groups = MORTAR_TRY(migration_.groups_of(topics_));
+        const HeldGroups moved = MORTAR_TRY(list_held_groups(migration_.target, topics_, true));
         group_count_ = groups.size();
         refused_group_count_ = 0;
-        for (const SourceGroup& group : groups) {
+        for (SourceGroup& group : groups) {
+            if (const auto here = moved.find(group.name); here != moved.end())
+                leave_moved(group, here->second);
             const auto copied = copied_offsets_.find(group.name);
             if (copied != copied_offsets_.end() && copied->second == group.offsets) continue;
             // A continuous copy runs beside `promote`, and must not replace its offsets by older ones.
@@ -179,6 +208,21 @@ class Copier {
             if (!committed.ok()) ++refused_group_count_;
         }
         return {};
+    }
+
+    // `promote` decides about the offsets that clients have moved here.
+    void leave_moved(SourceGroup& group, const HeldGroup& here) {
+        bool is_on_both_sides = false;
+        for (const auto& [key, held] : here.offsets) {
+            const auto committed = group.offsets.extract(key);
+            if (!committed.empty() && committed.mapped().offset != held.offset &&
+                held.origin.has_moved_at_source(held.offset, committed.mapped().offset))
+                is_on_both_sides = true;
+        }
+        note_once("offsets of group " + group.name,
+                  is_on_both_sides
+                      ? "it has moved on both sides, so its offsets here stay until promote decides"
+                      : "");
     }
 
     // After a round.

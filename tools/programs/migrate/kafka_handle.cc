@@ -99,6 +99,11 @@ FetchTraits KafkaHandle::traits_of(const std::string& topic) {
     return traits_[topic];
 }
 
+std::set<std::size_t> KafkaHandle::unknown_resource_types() {
+    const std::lock_guard lock(mutex_);
+    return unknown_resource_types_;
+}
+
 Error KafkaHandle::failure(std::string_view doing, rd_kafka_resp_err_t code) {
     rd_kafka_poll(get(), 0);  // or its errors would pile up
     const std::lock_guard lock(mutex_);
@@ -111,8 +116,11 @@ Error KafkaHandle::failure(std::string_view doing, rd_kafka_resp_err_t code) {
             "; Kafka 4 also refuses every SCRAM login of librdkafka {}: name version 2.6.1 or "
             "later in LD_PRELOAD",
             rd_kafka_version_str());
-    if (says("SASL authentication error") || says("Unsupported SASL mechanism") ||
-        says("certificate verify failed"))
+    // librdkafka also logs an authentication error if the request of a login got no usable response.
+    const bool is_login_refused = says("SASL authentication error") &&
+                                  !says("SaslAuthenticateRequest failed") &&
+                                  !says("SaslAuthenticateResponse parsing failed");
+    if (is_login_refused || says("Unsupported SASL mechanism") || says("certificate verify failed"))
         return make_error(ErrorCode::NOT_AUTHORIZED,
                           "cannot log in at the source: " + std::exchange(connection_failure_, {}));
     const bool is_denied = code == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED ||
@@ -133,6 +141,8 @@ void KafkaHandle::on_log(std::string_view facility, std::string_view line) {
     constexpr std::string_view BEFORE_TOPIC = " ops) on ";
     const std::lock_guard lock(mutex_);
     if (facility == "FAIL") connection_failure_ = line;
+    if (const std::size_t type = number_after(line, "returned unknown resource type "); type > 0)
+        unknown_resource_types_.insert(type);
     const std::size_t at = line.find(BEFORE_TOPIC);
     if (at == line.npos) return;
     const std::size_t memory_bytes =

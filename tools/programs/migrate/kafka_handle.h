@@ -6,6 +6,8 @@
 
 #include <memory>
 #include <mutex>
+#include <set>
+#include <span>
 
 #include "core/batch/compression.h"
 #include "tools/programs/migrate/properties.h"
@@ -14,6 +16,13 @@ namespace mortar::migrate {
 
 template <class Object>
 using Owned = std::unique_ptr<Object, void (*)(Object*)>;
+
+// For librdkafka's accessors that return an array and store its length.
+auto c_array_of(const auto& accessor, const auto* object) {
+    std::size_t count = 0;
+    auto* items = accessor(object, &count);
+    return std::span(items, count);
+}
 
 using TopicPartition = std::pair<std::string, std::uint16_t>;
 using PartitionNumbers = std::map<TopicPartition, std::int64_t>;
@@ -41,6 +50,8 @@ class KafkaHandle {
     // The first offset at or after each time, or -1. A time may also be RD_KAFKA_OFFSET_BEGINNING or RD_KAFKA_OFFSET_END.
     Result<PartitionNumbers> offsets_at(const PartitionNumbers& times, int timeout_ms);
     FetchTraits traits_of(const std::string& topic);
+    // Those that librdkafka has replaced by RD_KAFKA_RESOURCE_UNKNOWN in lists of ACLs, by Kafka's numbers.
+    std::set<std::size_t> unknown_resource_types();
     // doing: such as "list the topics".
     Error failure(std::string_view doing, rd_kafka_resp_err_t code);
 
@@ -51,6 +62,7 @@ class KafkaHandle {
     std::mutex mutex_;
     std::string connection_failure_;
     std::map<std::string, FetchTraits> traits_;
+    std::set<std::size_t> unknown_resource_types_;
     Owned<rd_kafka_t> client_{nullptr, rd_kafka_destroy};
 };
 

@@ -6,6 +6,7 @@
 
 #include "tools/programs/cli/arguments.h"
 #include "tools/programs/common/program.h"
+#include "tools/programs/migrate/findings.h"
 #include "tools/programs/migrate/migration.h"
 
 namespace mortar::migrate {
@@ -16,6 +17,8 @@ constexpr const char* EXAMPLES =
     "  mortarmq-migrate check --from kafka:9092\n"
     "  mortarmq-migrate copy --from kafka:9093 --from-config client.properties --addr a,b,c\n"
     "  mortarmq-migrate verify --from kafka:9092 --topic 'orders-*'\n"
+    "  mortarmq-migrate promote --from kafka:9092 --rehearsal\n"
+    "  mortarmq-migrate undo --from kafka:9092\n"
     "  mortarmq-migrate promote --from kafka:9092\n"
     "\nIt never changes the source. The options of mortarmq-migrate apply to every command.\n"
     "Exit codes: 0 success, 1 problems or differences, 2 invalid arguments, 3 a cluster is\n"
@@ -29,15 +32,16 @@ struct Arguments {
     std::string command;
 };
 
+cmdline::Option* add_list(cmdline::App& app, const char* name, std::vector<std::string>& list,
+                          const char* type, const char* text) {
+    return app.add_option(name, list, text)
+        ->type_name(type)
+        ->allow_extra_args(false)
+        ->take_all()
+        ->delimiter(',');
+}
+
 void add_options(cmdline::App& app, Arguments& arguments) {
-    const auto add_list = [&app](const char* name, std::vector<std::string>& list, const char* type,
-                                 const char* text) {
-        app.add_option(name, list, text)
-            ->type_name(type)
-            ->allow_extra_args(false)
-            ->take_all()
-            ->delimiter(',');
-    };
     cli::GlobalOptions& global = arguments.global;
     app.add_option("--from", arguments.from,
                    "Kafka's bootstrap servers; default: those of --from-config")
@@ -45,10 +49,12 @@ void add_options(cmdline::App& app, Arguments& arguments) {
     app.add_option("--from-config,--command-config", arguments.properties_path,
                    "Java or librdkafka properties with the source's TLS and SASL settings")
         ->type_name("FILE");
-    add_list("--topic,--topics", arguments.options.topics, "PATTERNS",
+    add_list(app, "--topic,--topics", arguments.options.topics, "PATTERNS",
              "only these topics, where * stands for any text; default: all");
-    add_list("--exclude", arguments.options.excluded, "PATTERNS", "leave these topics out");
-    add_list("--addr", global.clients.entries, "HOSTS",
+    add_list(app, "--exclude", arguments.options.excluded, "PATTERNS", "leave these topics out");
+    add_list(app, "--exclude-group", arguments.options.excluded_groups, "PATTERNS",
+             "leave these groups out");
+    add_list(app, "--addr", global.clients.entries, "HOSTS",
              "MortarMQ's client addresses, not its Kafka ports; default: MORTARMQ_ADDR, or "
              "127.0.0.1:7188");
     app.add_option("--token-file", global.token_file,
@@ -72,8 +78,10 @@ void add_subcommands(cmdline::App& app, Options& options) {
     app.footer(EXAMPLES);
     app.require_subcommand(1, 1);
     app.fallthrough();
-    cmdline::App* check =
-        app.add_subcommand("check", "report what would not work here, and the disk space needed");
+    cmdline::App* check = app.add_subcommand(
+        "check", "report what would not work here or be lost, and the room needed");
+    cmdline::App* acls =
+        app.add_subcommand("acls", "copy the ACLs, and list the users whose passwords must be set");
     cmdline::App* copy = app.add_subcommand(
         "copy", "copy topics, settings, records and group offsets until they are promoted");
     copy->add_flag("--once", options.once, "stop when all that is committed now is copied");
@@ -88,12 +96,34 @@ void add_subcommands(cmdline::App& app, Options& options) {
     }
     app.add_subcommand("verify", "compare both sides record by record");
     cmdline::App* promote = app.add_subcommand(
-        "promote", "end the copy and admit producers, unless anything is missing");
-    promote->add_flag("-y,--yes", options.is_confirmed, "do not ask for confirmation");
-    promote->add_flag("--force", options.is_forced,
-                      "promote the mirrors as they are, without asking the source");
+        "promote", "end the copy and admit producers, unless anything would be lost");
+    cmdline::Option* force = promote->add_flag(
+        "--force", options.is_forced, "promote the mirrors as they are, without asking the source");
+    promote
+        ->add_flag("--rehearsal", options.is_rehearsal,
+                   "promote for a trial while the source stays in use; undo must follow")
+        ->excludes(force);
     cli::add_duration(*promote, "--wait", options.member_wait, {}, seconds(3600),
                       "how long to wait for consumers to leave the source");
+    cmdline::App* undo = app.add_subcommand(
+        "undo", "delete the copied topics and their groups in MortarMQ, as after a rehearsal");
+    for (cmdline::App* command : {check, promote}) {
+        add_list(*command, "--offsets-from-source", options.groups_from_source, "GROUPS",
+                 "give these groups the source's offsets, even if they have moved here");
+        add_list(
+            *command, "--keep-offsets", options.kept_groups, "GROUPS",
+            "keep what these groups have committed here, even if they have moved at the source");
+    }
+    for (cmdline::App* command : {check, acls, promote, undo})
+        add_list(*command, "--accept", options.accepted, "RISKS",
+                 "go on despite these kinds of risk")
+            ->one_of({RISK_NAMES[0], RISK_NAMES[1], RISK_NAMES[2], RISK_NAMES[3], RISK_NAMES[4]});
+    for (cmdline::App* command : {promote, undo})
+        command->add_flag("-y,--yes", options.is_confirmed, "do not ask for confirmation");
+}
+
+bool is_destructive(const Arguments& arguments) {
+    return arguments.command == "promote" || arguments.command == "undo";
 }
 
 Result<Properties> source_properties(const Arguments& arguments) {
@@ -112,14 +142,17 @@ Result<Properties> source_properties(const Arguments& arguments) {
 
 Result<int> run_subcommand(const Arguments& arguments, Target& target, bool is_target_named) {
     const Options& options = arguments.options;
-    if (arguments.command == "promote" && !options.is_confirmed && isatty(STDIN_FILENO) != 1)
+    if (is_destructive(arguments) && !options.is_confirmed && isatty(STDIN_FILENO) != 1)
         return make_error(ErrorCode::INVALID_ARGUMENT,
-                          "promote needs a terminal for its confirmation, or --yes");
+                          arguments.command + " needs a terminal for its confirmation, or --yes");
     if (options.is_forced) return run_forced_promotion(options, target);
     const Properties properties = MORTAR_TRY(source_properties(arguments));
-    Source source = MORTAR_TRY(Source::connect(properties, arguments.global.connect_timeout));
+    Source source = MORTAR_TRY(Source::connect(properties, arguments.global.connect_timeout,
+                                               std::bind_front(&Options::selects_group, &options)));
     const Migration migration{options, source, target};
     if (arguments.command == "check") return run_check(migration, is_target_named);
+    if (arguments.command == "acls") return run_acls(migration);
+    if (arguments.command == "undo") return run_undo(migration);
     if (arguments.command == "copy") return run_copy(migration);
     return arguments.command == "verify" ? run_verify(migration) : run_promote(migration);
 }
@@ -169,6 +202,6 @@ int main(int argc, char** argv) {
     arguments.command = app.given_subcommand()->get_name();
     return cli::run_command(
         arguments.global,
-        arguments.command == "promote" ? cli::Access::DESTRUCTIVE : cli::Access::CLIENT,
+        migrate::is_destructive(arguments) ? cli::Access::DESTRUCTIVE : cli::Access::CLIENT,
         std::bind_front(migrate::run_session, std::cref(arguments)));
 }

@@ -4,7 +4,10 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <iostream>
+#include <numeric>
 
+#include "core/base/text_input.h"
 #include "core/kafka/protocol/topic_names.h"
 #include "core/service/setting_definitions.h"
 #include "tools/programs/cli/text.h"
@@ -35,7 +38,9 @@ std::string find_conflict(const TopicPair& topic, const std::string& cluster_id)
     if (mirror.source != cluster_id)
         return fmt::format("it was copied from cluster {}, and the source is {}", mirror.source,
                            cluster_id);
-    if (!mirror.is_mirror) return "";
+    if (mirror.promotion.is_rehearsal)
+        return "it was promoted for a rehearsal: run undo, and copy again";
+    if (!mirror.is_mirror) return topic.find_change_since_promotion();
     if (!mirror.fault.empty()) return mirror.fault;
     if (topic.partitions.size() < mirror.ends.size())
         return "it has fewer partitions than its copy, so it was re-created";
@@ -71,6 +76,7 @@ Result<CopiedGroups> list_copied_groups(Target& target, const std::vector<TopicP
         if (topic.is_healthy_mirror()) mirrors[topic.mirror().topic_id] = &topic;
     }
     CopiedGroups copied;
+    if (mirrors.empty()) return copied;
     wire::MirrorGroupList page;
     do {
         const ByteVector result = MORTAR_TRY(target.ask(wire::ListMirrorGroups{page.next_after}));
@@ -88,6 +94,20 @@ void note_absent(SourceGroup& group, const TopicPair& topic) {
     for (std::uint16_t i = 0; i < topic.shared_count(); ++i) {
         if (!group.offsets.contains({topic.name, i})) group.absent.emplace_back(topic.name, i);
     }
+}
+
+// Each part fits in one commit.
+std::vector<std::vector<wire::MirrorOffset>> offsets_in_parts(
+    const SourceGroup& group, const std::vector<TopicPair>& topics) {
+    std::vector<std::vector<wire::MirrorOffset>> parts;
+    for (const auto& [key, committed] : group.offsets) {
+        if (parts.empty() || parts.back().size() == OFFSETS_PER_COMMIT) parts.emplace_back();
+        // A longer one is refused all the same, and this bounds the request.
+        parts.back().push_back(
+            {find_pair(topics, key.first)->key(key.second), committed.offset,
+             committed.metadata.substr(0, wire::IMPORTED_METADATA_BYTES_MAX + 1)});
+    }
+    return parts;
 }
 
 Result<void> change_group(Target& target, const std::string& name, wire::ImportRequest request) {
@@ -114,12 +134,13 @@ void print_note(std::string_view line) {
     cli::print_stderr("mortarmq-migrate: {}\n", cli::displayable(line));
 }
 
+bool matches_any(const std::vector<std::string>& patterns, const std::string& name) {
+    return std::ranges::any_of(
+        patterns, [&name](const std::string& pattern) { return matches_pattern(pattern, name); });
+}
+
 bool Options::selects(const std::string& topic) const {
-    const auto matches = [&topic](const std::string& pattern) {
-        return matches_pattern(pattern, topic);
-    };
-    return (topics.empty() || std::ranges::any_of(topics, matches)) &&
-           std::ranges::none_of(excluded, matches);
+    return (topics.empty() || matches_any(topics, topic)) && !matches_any(excluded, topic);
 }
 
 Result<void> Options::check_patterns(const std::vector<std::string>& names) const {
@@ -136,6 +157,15 @@ kafka::Compression Options::codec_for(kafka::Compression of_source) const {
     if (compression.empty()) return of_source;
     const auto& names = kafka::COMPRESSION_NAMES;
     return static_cast<kafka::Compression>(std::ranges::find(names, compression) - names.begin());
+}
+
+bool confirm(const Options& options, std::string_view question) {
+    if (options.is_confirmed) return true;
+    cli::print_stderr("{} [y/N] ", question);
+    std::string answer;
+    std::getline(std::cin, answer);
+    return equals_ignoring_case(trim_blanks(answer), "y") ||
+           equals_ignoring_case(trim_blanks(answer), "yes");
 }
 
 CopiedSettings copied_settings(const SourceTopic& topic) {
@@ -174,14 +204,68 @@ std::string TopicPair::find_missing() const {
     return "";
 }
 
+std::string TopicPair::find_change_since_promotion() const {
+    const wire::Promotion& promotion = mirror().promotion;
+    // Without a record, it is only known that the topic ended no later than it does now.
+    const std::vector<std::uint64_t>& ends = promotion.is_recorded ? promotion.ends : mirror().ends;
+    std::uint64_t sum = 0;
+    std::string where;
+    for (std::size_t i = 0; i < partitions.size(); ++i) {
+        sum += partitions[i].end;
+        const std::uint64_t end = i < ends.size() ? ends[i] : 0;
+        if (where.empty() && !ends.empty() && partitions[i].end > end)
+            where = fmt::format(", such as offsets {} to {} of partition {}", end,
+                                partitions[i].end - 1, i);
+    }
+    const bool is_same_sum = !promotion.is_recorded || sum == promotion.end_sum;
+    if (is_same_sum && where.empty()) return "";
+    if (promotion.is_recorded && sum <= promotion.end_sum)
+        return "the source was truncated or re-created after the promotion: after a rehearsal, run "
+               "undo and copy again; otherwise use --exclude";
+    return fmt::format(
+        "the source has grown{} since the promotion, and those records are missing here{}. After a "
+        "rehearsal, run undo "
+        "and copy again; otherwise stop the producer at the source, send its records again, and "
+        "use --exclude",
+        promotion.is_recorded ? " by " + cli::counted(sum - promotion.end_sum, "offset") : "",
+        where);
+}
+
+std::uint64_t TopicPair::offsets_written_here() const {
+    const wire::MirrorState& state = mirror();
+    if (!state.promotion.is_recorded) return 0;
+    return std::reduce(state.ends.begin(), state.ends.end()) - state.promotion.end_sum;
+}
+
+SourceGroup within_mirrors(SourceGroup group, const std::vector<TopicPair>& topics) {
+    std::erase_if(group.offsets, [&topics](const auto& each) {
+        const TopicPair* topic = find_pair(topics, each.first.first);
+        return topic == nullptr || !topic->is_healthy_mirror() ||
+               each.first.second >= topic->shared_count();
+    });
+    for (auto& [key, committed] : group.offsets)
+        committed.offset =
+            std::min(committed.offset, find_pair(topics, key.first)->mirror().ends[key.second]);
+    return group;
+}
+
+std::vector<SourceGroup> groups_within_mirrors(std::vector<SourceGroup> groups,
+                                               const std::vector<TopicPair>& topics) {
+    for (SourceGroup& group : groups)
+        group = within_mirrors(std::move(group), topics);
+    std::erase_if(groups, [](const SourceGroup& group) {
+        return group.offsets.empty() && group.absent.empty();
+    });
+    return groups;
+}
+
 const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name) {
     const auto found = std::ranges::lower_bound(topics, name, {}, &TopicPair::name);
     return found != topics.end() && found->name == name ? &*found : nullptr;
 }
 
 Result<std::vector<std::string>> list_mirrors(Target& target) {
-    const ByteVector result = MORTAR_TRY(target.ask(wire::ListMirrors{}));
-    std::vector<std::string> names = MORTAR_TRY(wire::decode_mirror_list(result)).topics;
+    std::vector<std::string> names = MORTAR_TRY(target.list()).topics;
     for (std::string& name : names)
         name = kafka::kafka_topic_name(name).value_or(name);
     return names;
@@ -232,8 +316,10 @@ Result<std::vector<TopicPair>> Migration::survey_at_once(bool asks_target) const
     std::vector<TopicPair> pairs;
     for (std::size_t i = 0; i < topics.size(); ++i) {
         TopicPair pair{std::move(topics[i]), std::move(mirrors[i])};
-        if (pair.here && pair.problem.empty())
+        if (pair.here && pair.problem.empty()) {
+            pair.has_promotion = !pair.here->is_mirror && pair.here->source == source.cluster_id();
             pair.problem = find_conflict(pair, source.cluster_id());
+        }
         // The mirror of another cluster, which a second migration is filling.
         const bool is_foreign = pair.here && pair.partitions.empty() && pair.here->is_mirror &&
                                 pair.here->source != source.cluster_id();
@@ -282,7 +368,8 @@ Result<void> Migration::stop(TopicPair& topic, const std::string& difference) co
     return {};
 }
 
-Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPair>& topics) const {
+Result<std::vector<SourceGroup>> Migration::list_groups(
+    const std::vector<TopicPair>& topics) const {
     CopiedGroups copied = MORTAR_TRY(list_copied_groups(target, topics));
     std::vector<std::string> names;
     std::ranges::transform(copied, std::back_inserter(names), &CopiedGroups::value_type::first);
@@ -290,34 +377,28 @@ Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPai
     for (SourceGroup& group : groups) {
         for (const TopicPair* topic : copied[group.name])
             note_absent(group, *topic);
-        std::erase_if(group.offsets, [&topics](const auto& each) {
-            const TopicPair* topic = find_pair(topics, each.first.first);
-            return topic == nullptr || !topic->is_healthy_mirror() ||
-                   each.first.second >= topic->shared_count();
-        });
-        for (auto& [key, committed] : group.offsets)
-            committed.offset =
-                std::min(committed.offset, find_pair(topics, key.first)->mirror().ends[key.second]);
     }
-    std::erase_if(groups, [](const SourceGroup& group) {
-        return group.offsets.empty() && group.absent.empty();
-    });
     return groups;
+}
+
+Result<std::vector<SourceGroup>> Migration::groups_of(const std::vector<TopicPair>& topics) const {
+    return groups_within_mirrors(MORTAR_TRY(list_groups(topics)), topics);
+}
+
+Result<void> Migration::replace(const SourceGroup& group,
+                                const std::vector<TopicPair>& topics) const {
+    for (std::vector<wire::MirrorOffset>& offsets : offsets_in_parts(group, topics))
+        MORTAR_TRY(change_group(target, group.name,
+                                wire::ReplaceMirrorOffsets{group.name, std::move(offsets)}));
+    return {};
 }
 
 Result<void> Migration::commit(const SourceGroup& group, const std::vector<TopicPair>& topics,
                                bool may_rewind) const {
-    for (auto next = group.offsets.begin(); next != group.offsets.end();) {
-        wire::CommitMirrorOffsets request{group.name, may_rewind};
-        for (; next != group.offsets.end() && request.offsets.size() < OFFSETS_PER_COMMIT; ++next) {
-            const auto& [key, committed] = *next;
-            // A longer one is refused all the same, and this bounds the request.
-            request.offsets.push_back(
-                {find_pair(topics, key.first)->key(key.second), committed.offset,
-                 committed.metadata.substr(0, wire::IMPORTED_METADATA_BYTES_MAX + 1)});
-        }
-        MORTAR_TRY(change_group(target, group.name, std::move(request)));
-    }
+    for (std::vector<wire::MirrorOffset>& offsets : offsets_in_parts(group, topics))
+        MORTAR_TRY(
+            change_group(target, group.name,
+                         wire::CommitMirrorOffsets{group.name, may_rewind, std::move(offsets)}));
     for (auto next = group.absent.begin(); may_rewind && next != group.absent.end();) {
         wire::DeleteMirrorOffsets request{group.name};
         for (; next != group.absent.end() && request.keys.size() < OFFSETS_PER_COMMIT; ++next)

@@ -17,21 +17,36 @@ std::uint64_t now_unix_ms();
 void print_result(std::string_view line);
 void print_note(std::string_view line);
 
+// The patterns are a shell's.
+bool matches_any(const std::vector<std::string>& patterns, const std::string& name);
+
 struct Options {
     std::vector<std::string> topics;  // shell patterns; empty: all
     std::vector<std::string> excluded;
-    std::string compression;  // empty: the source's
+    std::vector<std::string> excluded_groups;
+    // The groups whose offsets are decided, if they differ between the two sides.
+    std::vector<std::string> groups_from_source;
+    std::vector<std::string> kept_groups;
+    std::vector<std::string> accepted;  // names of risks
+    std::string compression;            // empty: the source's
     bool once = false;
     bool accepts_trimmed = false;
     bool is_confirmed = false;
     bool is_forced = false;
+    bool is_rehearsal = false;
     Duration member_wait = seconds(50);  // a dead member stays for 45 s by default
 
     bool selects(const std::string& topic) const;
+    bool selects_group(const std::string& group) const {
+        return !matches_any(excluded_groups, group);
+    }
     // INVALID_ARGUMENT if a pattern matches none of them.
     Result<void> check_patterns(const std::vector<std::string>& names) const;
     kafka::Compression codec_for(kafka::Compression of_source) const;
 };
+
+// Asks on the terminal, unless --yes was given.
+bool confirm(const Options& options, std::string_view question);
 
 struct CopiedSettings {
     TopicSettings kept;
@@ -43,6 +58,8 @@ CopiedSettings copied_settings(const SourceTopic& topic);
 // A topic on both sides.
 struct TopicPair : SourceTopic {
     std::optional<wire::MirrorState> here = {};
+    bool has_promotion =
+        false;  // from this source; a problem then only says that it is out of date
 
     bool is_promoted() const { return here && !here->is_mirror && problem.empty(); }
     bool is_healthy_mirror() const { return here && here->is_mirror && problem.empty(); }
@@ -55,10 +72,19 @@ struct TopicPair : SourceTopic {
     std::uint16_t shared_count() const;
     // Empty if all that is committed at the source is copied.
     std::string find_missing() const;
+    // Of a promoted topic. Empty if the source ends where it did at the promotion.
+    std::string find_change_since_promotion() const;
+    // Since a recorded promotion.
+    std::uint64_t offsets_written_here() const;
 };
 
 // The topics must be sorted by name. Null if none has it.
 const TopicPair* find_pair(const std::vector<TopicPair>& topics, const std::string& name);
+// Only the offsets in healthy mirrors, each at most at the mirror's end.
+SourceGroup within_mirrors(SourceGroup group, const std::vector<TopicPair>& topics);
+// The same, without the groups that concern no healthy mirror.
+std::vector<SourceGroup> groups_within_mirrors(std::vector<SourceGroup> groups,
+                                               const std::vector<TopicPair>& topics);
 // By their Kafka names.
 Result<std::vector<std::string>> list_mirrors(Target& target);
 // Prints the problem of each. Returns their number.
@@ -78,18 +104,24 @@ struct Migration {
     Result<void> trim(const TopicPair& topic) const;
     // Stores the difference as the mirror's fault, because a later run might not notice it.
     Result<void> stop(TopicPair& topic, const std::string& difference) const;
-    // Only the offsets in healthy mirrors, each at most at the mirror's end.
+    // The selected groups of the source with all their offsets, and those that only remain here as copies.
+    Result<std::vector<SourceGroup>> list_groups(const std::vector<TopicPair>& topics) const;
+    // Those that concern healthy mirrors, as within_mirrors leaves them.
     Result<std::vector<SourceGroup>> groups_of(const std::vector<TopicPair>& topics) const;
     // may_rewind: offsets may also go back, or be deleted.
     Result<void> commit(const SourceGroup& group, const std::vector<TopicPair>& topics,
                         bool may_rewind) const;
+    // Even if clients have moved the offsets here.
+    Result<void> replace(const SourceGroup& group, const std::vector<TopicPair>& topics) const;
 };
 
 // Each returns its exit code.
 Result<int> run_check(const Migration& migration, bool has_target);
+Result<int> run_acls(const Migration& migration);
 Result<int> run_copy(const Migration& migration);
 Result<int> run_verify(const Migration& migration);
 Result<int> run_promote(const Migration& migration);
 Result<int> run_forced_promotion(const Options& options, Target& target);
+Result<int> run_undo(const Migration& migration);
 
 }  // namespace mortar::migrate

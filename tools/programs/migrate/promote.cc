@@ -1,15 +1,15 @@
-// `promote` makes the selected mirrors ordinary topics, but only if nothing is missing from any of them.
+// `promote` makes the selected mirrors ordinary topics, but only if nothing is missing from any of them, and every risk is accepted.
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <iostream>
 #include <thread>
 
 #include "core/base/cleanup_policy.h"
-#include "core/base/text_input.h"
-#include "core/service/setting_definitions.h"
 #include "tools/programs/cli/text.h"
+#include "tools/programs/migrate/assessment.h"
 #include "tools/programs/migrate/comparer.h"
+#include "tools/programs/migrate/mirror_cursor.h"
+#include "tools/programs/migrate/retention_risk.h"
 
 namespace mortar::migrate {
 namespace {
@@ -19,16 +19,13 @@ constexpr std::chrono::seconds LAST_RECORDS_PATIENCE(3);
 // Clients commit every 5 seconds by default.
 constexpr std::chrono::seconds COMMIT_SILENCE(6);
 constexpr std::uint64_t AGE_STEP_COUNT = 16;
+constexpr int REHEARSAL_ATTEMPTS_MAX = 10;
 
 bool confirm_promotion(const Options& options, std::size_t count) {
-    if (options.is_confirmed) return true;
-    cli::print_stderr("Promote {}? This ends their copy for good{}. [y/N] ",
-                      cli::counted(count, "topic"),
-                      options.is_forced ? ", and whatever is missing stays missing" : "");
-    std::string answer;
-    std::getline(std::cin, answer);
-    return equals_ignoring_case(trim_blanks(answer), "y") ||
-           equals_ignoring_case(trim_blanks(answer), "yes");
+    return confirm(
+        options,
+        fmt::format("Promote {}? This ends their copy for good{}.", cli::counted(count, "topic"),
+                    options.is_forced ? ", and whatever is missing stays missing" : ""));
 }
 
 int refuse_promotion() {
@@ -52,16 +49,17 @@ std::string find_obstacle(const TopicPair& topic) {
     return "";
 }
 
-// Leaves out what an earlier run has promoted. A running copy gets a moment to bring the last records.
+// A running copy gets a moment to bring the last records.
 Result<std::vector<TopicPair>> survey_for_promotion(const Migration& migration) {
     const SteadyClock::time_point deadline = SteadyClock::now() + LAST_RECORDS_PATIENCE;
     while (true) {
         std::vector<TopicPair> topics = MORTAR_TRY(migration.survey());
-        std::erase_if(topics, std::mem_fn(&TopicPair::is_promoted));
         bool is_behind = false;
         for (TopicPair& topic : topics) {
-            if (!topic.problem.empty()) continue;
-            topic.problem = find_obstacle(topic);
+            if (!topic.problem.empty() || topic.is_promoted()) continue;
+            // A rehearsal takes the mirrors as they are, because the source's producers go on.
+            if (!migration.options.is_rehearsal || !topic.here)
+                topic.problem = find_obstacle(topic);
             is_behind = is_behind || !topic.problem.empty();
         }
         if (!is_behind || SteadyClock::now() >= deadline) return topics;
@@ -102,18 +100,26 @@ bool has_unread_records(const std::vector<TopicPair>& topics, const SourceGroup&
     });
 }
 
-// False if a group stays in use at the source, and so may commit further offsets.
-Result<bool> copy_final_offsets(const Migration& migration, const std::vector<TopicPair>& topics) {
+Result<std::vector<SourceGroup>> read_source_groups(const Migration& migration,
+                                                    const std::vector<TopicPair>& topics) {
+    std::vector<SourceGroup> groups;
+    const auto read = [&]() -> Result<void> {
+        groups = MORTAR_TRY(migration.list_groups(topics));
+        return {};
+    };
+    MORTAR_TRY(migration.source.retry(read));
+    return groups;
+}
+
+// Nothing if a group stays in use at the source, and so may commit further offsets.
+Result<std::optional<std::vector<SourceGroup>>> await_final_offsets(
+    const Migration& migration, const std::vector<TopicPair>& topics) {
     const auto deadline =
         SteadyClock::now() + std::chrono::milliseconds(migration.options.member_wait.to_ms());
     CommitWatch watch;
     for (std::string noted;; std::this_thread::sleep_for(PROMOTION_POLL_INTERVAL)) {
-        std::vector<SourceGroup> groups;
-        const auto read_groups = [&]() -> Result<void> {
-            groups = MORTAR_TRY(migration.groups_of(topics));
-            return {};
-        };
-        MORTAR_TRY(migration.source.retry(read_groups));
+        std::vector<SourceGroup> all = MORTAR_TRY(read_source_groups(migration, topics));
+        const std::vector<SourceGroup> groups = groups_within_mirrors(all, topics);
         watch.observe(groups);
         const bool may_advance =
             !watch.is_silent() &&
@@ -127,14 +133,11 @@ Result<bool> copy_final_offsets(const Migration& migration, const std::vector<To
                               watch.committer());
         }
         const bool is_late = SteadyClock::now() >= deadline;
-        if (use.empty() && (is_late || !may_advance)) {
-            for (const SourceGroup& group : groups)
-                MORTAR_TRY(migration.commit(group, topics, true));
-            return true;
-        }
+        if (migration.options.is_rehearsal || (use.empty() && (is_late || !may_advance)))
+            return std::optional(std::move(all));
         if (is_late) {
             print_result(use + ": stop them");
-            return false;
+            return std::optional<std::vector<SourceGroup>>();
         }
         if (std::exchange(noted, use) != use && !use.empty()) print_note("waiting for " + use);
     }
@@ -142,20 +145,16 @@ Result<bool> copy_final_offsets(const Migration& migration, const std::vector<To
 
 // Kafka removes whole segments, so it may hold unread records beyond retention.ms. They get one more step here.
 Result<std::vector<wire::MirrorAge>> ages_of(Source& source, const TopicPair& topic) {
-    const TopicSettings settings = copied_settings(topic).kept;
-    const auto limit_ms =
-        static_cast<std::uint64_t>(number_setting(settings, SETTING_RETENTION_MS).value_or(-1));
-    const std::uint64_t now = now_unix_ms();
+    const std::optional<std::uint64_t> limit_ms = limit_of(topic, SETTING_RETENTION_MS);
     std::vector<wire::MirrorAge> ages;
-    if (!cleanup_policy(settings).deletes || limit_ms >= now) return ages;
-    // Records without a timestamp are not known to be old.
-    const std::vector<std::uint64_t> first_timed = MORTAR_TRY(source.offsets_at(topic, 0));
+    if (!limit_ms || *limit_ms >= now_unix_ms()) return ages;
+    AgeSearch search(source, topic);
     std::vector<std::uint64_t> newer = topic.mirror().ends;
     for (std::uint64_t step = 1; step < AGE_STEP_COUNT; ++step) {
-        const std::uint64_t age_ms = limit_ms * step / AGE_STEP_COUNT;
-        const std::vector<std::uint64_t> found = MORTAR_TRY(source.offsets_at(topic, now - age_ms));
-        for (std::size_t i = 0; i < found.size(); ++i)
-            newer[i] = found[i] > first_timed[i] ? std::min(found[i], newer[i]) : 0;
+        const std::uint64_t age_ms = *limit_ms * step / AGE_STEP_COUNT;
+        const std::vector<std::uint64_t> found = MORTAR_TRY(search.ends_older_than(age_ms));
+        for (std::size_t i = 0; i < std::min(found.size(), newer.size()); ++i)
+            newer[i] = std::min(found[i], newer[i]);
         if (std::ranges::max(newer) == 0) break;
         ages.insert(ages.begin(), {age_ms, newer});
     }
@@ -167,7 +166,8 @@ Result<bool> is_source_unchanged(const Migration& migration, const std::vector<T
     std::vector<TopicPair> current = MORTAR_TRY(migration.survey());
     for (TopicPair& topic : current) {
         if (!topic.problem.empty()) continue;
-        if (const TopicPair* known = find_pair(topics, topic.name)) {
+        if (const TopicPair* known = find_pair(topics, topic.name);
+            known != nullptr && known->is_healthy_mirror()) {
             topic.here = known->here;
             topic.problem = find_obstacle(topic);
         } else if (!topic.is_promoted()) {
@@ -181,6 +181,7 @@ Result<void> compare_for_promotion(const Migration& migration, std::vector<Topic
     Comparer comparer(migration);
     MORTAR_TRY(comparer.compare_edges(topics));
     for (TopicPair& topic : topics) {
+        if (topic.is_promoted()) continue;
         // Only this shows a missed tombstone.
         if (cleanup_policy(copied_settings(topic).kept).compacts)
             MORTAR_TRY(comparer.compare(topic));
@@ -189,29 +190,118 @@ Result<void> compare_for_promotion(const Migration& migration, std::vector<Topic
     return {};
 }
 
-}  // namespace
+// source: null if it is not asked.
+Result<void> assess_retention(Target& target, Source* source, const TopicPair& topic,
+                              const std::vector<GroupPlan>& plans, Findings& findings) {
+    std::vector<std::uint64_t> starts = MORTAR_TRY(preview_starts(target, topic));
+    if (source != nullptr) MORTAR_TRY(raise_past_expired(*source, topic, starts));
+    const auto has_record = [&](std::uint16_t partition, std::uint64_t offset,
+                                std::uint64_t end) -> Result<bool> {
+        MirrorCursor cursor(target, topic.key(partition), offset, end);
+        const Result<void> read = cursor.next();
+        // A running copy has just removed what the source has.
+        if (read.is(ErrorCode::OUT_OF_RANGE)) return true;
+        MORTAR_TRY(read);
+        return !cursor.is_at_end();
+    };
+    return find_unread(topic, starts, plans, has_record, findings);
+}
 
-Result<int> run_promote(const Migration& migration) {
-    std::vector<TopicPair> topics = MORTAR_TRY(survey_for_promotion(migration));
-    if (topics.empty()) {
-        print_result("no mirror is left to promote");
-        return cli::EXIT_DONE;
-    }
-    if (print_problems(topics) > 0) return refuse_promotion();
-    MORTAR_TRY(compare_for_promotion(migration, topics));
-    if (print_problems(topics) > 0 || !confirm_promotion(migration.options, topics.size()))
-        return refuse_promotion();
-    std::vector<wire::PromoteMirror> requests;
+Result<std::vector<GroupPlan>> assess_promotion(const Migration& migration,
+                                                const std::vector<TopicPair>& topics,
+                                                const std::vector<SourceGroup>& groups,
+                                                Findings& findings) {
+    const HeldGroups held = MORTAR_TRY(list_held_groups(migration.target, topics, false));
+    std::vector<GroupPlan> plans = plan_groups(migration.options, topics, groups, held, findings);
     for (const TopicPair& topic : topics) {
+        if (!topic.is_promoted())
+            MORTAR_TRY(
+                assess_retention(migration.target, &migration.source, topic, plans, findings));
+    }
+    MORTAR_TRY(assess_remainder(migration, topics, true, findings));
+    return plans;
+}
+
+// The assessment and the question take time, in which a consumer may have started again.
+Result<bool> are_groups_unchanged(const Migration& migration, const std::vector<TopicPair>& topics,
+                                  const std::vector<SourceGroup>& assessed) {
+    std::map<std::string, SourceGroup::Offsets> before;
+    for (SourceGroup& group : groups_within_mirrors(assessed, topics))
+        before[group.name] = std::move(group.offsets);
+    const auto has_moved = [&before](const SourceGroup& group) {
+        const auto offset = [](const auto& each) {
+            return std::pair(each.first, each.second.offset);
+        };
+        return group.has_members ||
+               !std::ranges::equal(group.offsets, before[group.name], {}, offset, offset);
+    };
+    const std::vector<SourceGroup> groups =
+        groups_within_mirrors(MORTAR_TRY(read_source_groups(migration, topics)), topics);
+    const auto moved = std::ranges::find_if(groups, has_moved);
+    if (moved == groups.end()) return true;
+    print_result(
+        fmt::format("group {}: it was used at the source during the promotion: stop its consumers",
+                    moved->name));
+    return false;
+}
+
+// A running copy may have made the mirror longer.
+Result<void> promote_for_rehearsal(Target& target, const TopicPair& topic,
+                                   wire::PromoteMirror request) {
+    for (int attempt = 1;; ++attempt) {
+        const Result<ByteVector> promoted = target.ask(wire::RehearsePromotion{request});
+        if (promoted.ok()) return {};
+        if (!promoted.is(ErrorCode::OUT_OF_RANGE)) return promoted.error();
+        const std::optional<wire::MirrorState> now = MORTAR_TRY(target.describe(topic.name));
+        if (!now || attempt == REHEARSAL_ATTEMPTS_MAX)
+            return make_error(ErrorCode::OUT_OF_RANGE,
+                              fmt::format("topic {} keeps changing: stop its copy", topic.name));
+        request.ends = now->ends;
+    }
+}
+
+using PromotionRequests = std::vector<std::pair<const TopicPair*, wire::PromoteMirror>>;
+
+Result<PromotionRequests> prepare_promotions(const Migration& migration,
+                                             const std::vector<TopicPair>& topics) {
+    PromotionRequests requests;
+    for (const TopicPair& topic : topics) {
+        if (topic.is_promoted()) continue;
         MORTAR_TRY(migration.trim(topic));
         std::vector<wire::MirrorAge> ages = MORTAR_TRY(ages_of(migration.source, topic));
-        requests.push_back({topic.mirror().topic_id, topic.mirror().ends, std::move(ages)});
+        requests.push_back(
+            {&topic, {topic.mirror().topic_id, topic.mirror().ends, std::move(ages)}});
     }
-    if (!MORTAR_TRY(copy_final_offsets(migration, topics))) return refuse_promotion();
+    return requests;
+}
+
+Result<void> commit_plans(const Migration& migration, const std::vector<TopicPair>& topics,
+                          const std::vector<GroupPlan>& plans) {
+    for (const GroupPlan& plan : plans) {
+        MORTAR_TRY(migration.replace(within_mirrors(plan.replaced, topics), topics));
+        MORTAR_TRY(migration.commit(within_mirrors(plan.followed, topics), topics, true));
+    }
+    return {};
+}
+
+Result<int> finish_rehearsal(Target& target, const PromotionRequests& requests,
+                             std::size_t risk_count) {
+    for (const auto& [topic, request] : requests) {
+        MORTAR_TRY(promote_for_rehearsal(target, *topic, request));
+        print_result(fmt::format("promoted {} for a rehearsal", topic->name));
+    }
+    if (risk_count > 0)
+        print_note(
+            fmt::format("the real promotion would refuse {}", cli::counted(risk_count, "risk")));
+    return cli::EXIT_DONE;
+}
+
+Result<int> finish_promotion(const Migration& migration, const std::vector<TopicPair>& topics,
+                             const PromotionRequests& requests) {
     if (!MORTAR_TRY(is_source_unchanged(migration, topics))) return refuse_promotion();
-    for (std::size_t i = 0; i < topics.size(); ++i) {
-        MORTAR_TRY(migration.target.ask(std::move(requests[i])));
-        print_result("promoted " + topics[i].name);
+    for (const auto& [topic, request] : requests) {
+        MORTAR_TRY(migration.target.ask(request));
+        print_result("promoted " + topic->name);
     }
     if (MORTAR_TRY(is_source_unchanged(migration, topics))) return cli::EXIT_DONE;
     print_note(
@@ -220,16 +310,75 @@ Result<int> run_promote(const Migration& migration) {
     return EXIT_PROBLEMS;
 }
 
-Result<int> run_forced_promotion(const Options& options, Target& target) {
+// As if each source were like its mirror.
+Result<std::vector<TopicPair>> survey_without_source(const Options& options, Target& target) {
     std::vector<std::string> names = MORTAR_TRY(list_mirrors(target));
     MORTAR_TRY(options.check_patterns(names));
-    std::erase_if(names, [&options](const std::string& name) { return !options.selects(name); });
-    if (!confirm_promotion(options, names.size())) return refuse_promotion();
+    std::ranges::sort(names);
+    std::vector<TopicPair> topics;
     for (const std::string& name : names) {
-        const std::optional<wire::MirrorState> mirror = MORTAR_TRY(target.describe(name));
+        if (!options.selects(name)) continue;
+        TopicPair topic{{name}, MORTAR_TRY(target.describe(name))};
+        if (!topic.is_healthy_mirror()) continue;
+        const wire::MirrorState& mirror = topic.mirror();
+        for (std::size_t i = 0; i < mirror.ends.size(); ++i)
+            topic.partitions.push_back({-1, mirror.starts[i], mirror.ends[i], mirror.ends[i]});
+        topics.push_back(std::move(topic));
+    }
+    return topics;
+}
+
+}  // namespace
+
+Result<int> run_promote(const Migration& migration) {
+    const Options& options = migration.options;
+    if (options.is_rehearsal) MORTAR_TRY(migration.target.require_current());
+    std::vector<TopicPair> topics = MORTAR_TRY(survey_for_promotion(migration));
+    if (print_problems(topics) > 0) return refuse_promotion();
+    MORTAR_TRY(compare_for_promotion(migration, topics));
+    if (print_problems(topics) > 0) return refuse_promotion();
+    const PromotionRequests requests = MORTAR_TRY(prepare_promotions(migration, topics));
+    const auto groups = MORTAR_TRY(await_final_offsets(migration, topics));
+    if (!groups) return refuse_promotion();
+    Findings findings(options.accepted);
+    const std::vector<GroupPlan> plans =
+        MORTAR_TRY(assess_promotion(migration, topics, *groups, findings));
+    const std::size_t risk_count = findings.print(print_note);
+    if (risk_count > 0 && !options.is_rehearsal) return refuse_promotion();
+    if (requests.empty()) {
+        print_result("no mirror is left to promote");
+        return cli::EXIT_DONE;
+    }
+    if (!confirm_promotion(options, requests.size())) return refuse_promotion();
+    if (!options.is_rehearsal && !MORTAR_TRY(are_groups_unchanged(migration, topics, *groups)))
+        return refuse_promotion();
+    MORTAR_TRY(commit_plans(migration, topics, plans));
+    if (options.is_rehearsal) return finish_rehearsal(migration.target, requests, risk_count);
+    return finish_promotion(migration, topics, requests);
+}
+
+Result<int> run_forced_promotion(const Options& options, Target& target) {
+    const std::vector<TopicPair> topics = MORTAR_TRY(survey_without_source(options, target));
+    Findings findings(options.accepted);
+    findings.warn(
+        "the source is not asked, so the records and offsets that it got since the last copy stay "
+        "behind");
+    const HeldGroups held = MORTAR_TRY(list_held_groups(target, topics, false));
+    const std::vector<GroupPlan> plans = plan_groups(options, topics, {}, held, findings);
+    for (const TopicPair& topic : topics) {
+        if (!topic.mirror().fault.empty())
+            findings.warn(fmt::format("topic {}: {}", topic.name, topic.mirror().fault));
+        MORTAR_TRY(assess_retention(target, nullptr, topic, plans, findings));
+    }
+    assess_release(target, findings);
+    if (findings.print(print_note) > 0 || !confirm_promotion(options, topics.size()))
+        return refuse_promotion();
+    for (const TopicPair& topic : topics) {
+        // A running copy may have made it longer.
+        const std::optional<wire::MirrorState> mirror = MORTAR_TRY(target.describe(topic.name));
         if (!mirror) continue;
         MORTAR_TRY(target.ask(wire::PromoteMirror{mirror->topic_id, mirror->ends}));
-        print_result("promoted " + name);
+        print_result("promoted " + topic.name);
     }
     return cli::EXIT_DONE;
 }

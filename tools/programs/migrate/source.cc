@@ -26,13 +26,6 @@ std::span<Item> c_array(Item* items, int count) {
     return {items, static_cast<std::size_t>(count)};
 }
 
-// For librdkafka's accessors that return an array and store its length.
-auto c_array_of(const auto& accessor, const auto* object) {
-    std::size_t count = 0;
-    auto* items = accessor(object, &count);
-    return std::span(items, count);
-}
-
 SourceTopic topic_from(const rd_kafka_metadata_topic_t& listed) {
     SourceTopic topic{listed.topic};
     if (listed.err != RD_KAFKA_RESP_ERR_NO_ERROR) {
@@ -147,8 +140,10 @@ bool SourceTopic::lacks_leader() const {
     return std::ranges::count(partitions, -1, &SourcePartition::leader) > 0;
 }
 
-Result<Source> Source::connect(const Properties& connection, Duration timeout) {
+Result<Source> Source::connect(const Properties& connection, Duration timeout,
+                               GroupFilter selects_group) {
     Source source;
+    source.selects_group_ = std::move(selects_group);
     source.connection_ = connection;
     const int timeout_ms = static_cast<int>(timeout.to_ms());
     source.given_servers_ = connection.at("bootstrap.servers");
@@ -195,13 +190,18 @@ Result<std::vector<SourceTopic>> Source::list_topics() {
     const auto metadata = MORTAR_TRY(committed_->fetch_metadata(nullptr, timeout_ms_));
     MORTAR_TRY(uncommitted_->fetch_metadata(nullptr, timeout_ms_));
     std::string servers = given_servers_;
-    for (const auto& broker : c_array(metadata->brokers, metadata->broker_cnt))
+    for (const auto& broker : c_array(metadata->brokers, metadata->broker_cnt)) {
         servers += "," + broker_address(broker);
+        // The one that has responded is known to run.
+        if (&broker == metadata->brokers || broker.id == metadata->orig_broker_id)
+            broker_id_ = broker.id;
+    }
     connection_["bootstrap.servers"] = servers;
     std::vector<SourceTopic> topics;
     for (const auto& listed : c_array(metadata->topics, metadata->topic_cnt)) {
         if (std::ranges::count(INTERNAL_TOPICS, std::string_view(listed.topic)) == 0)
             topics.push_back(topic_from(listed));
+        if (listed.topic == INTERNAL_TOPICS.front()) has_coordinators_ = true;
     }
     char* id = rd_kafka_clusterid(committed_->get(), 0);
     cluster_id_ = id == nullptr ? "unknown" : id;
@@ -283,12 +283,19 @@ Result<std::vector<SourceGroup>> Source::list_groups(const std::vector<std::stri
 
 Result<std::vector<SourceGroup>> Source::read_groups(const std::vector<std::string>& known) {
     std::map<std::string, SourceGroup> described = MORTAR_TRY(describe_groups());
+    if (!described.empty()) has_coordinators_ = true;
     for (const std::string& name : known)
         described.try_emplace(name, SourceGroup{name});
     std::vector<SourceGroup> groups;
     groups.reserve(described.size());
-    for (auto& [name, group] : described)
-        groups.push_back(std::move(group));
+    skipped_groups_.clear();
+    for (auto& [name, group] : described) {
+        if (selects_group_(name)) {
+            groups.push_back(std::move(group));
+        } else {
+            skipped_groups_.push_back(name);
+        }
+    }
     MORTAR_TRY(fill_group_offsets(groups));
     return groups;
 }
@@ -340,17 +347,6 @@ Result<void> Source::fill_group_offsets(std::span<SourceGroup> groups) {
         in_flight.pop_front();
     }
     return {};
-}
-
-std::size_t Source::count_acls() {
-    const Owned<rd_kafka_AclBindingFilter_t> all(
-        rd_kafka_AclBindingFilter_new(RD_KAFKA_RESOURCE_ANY, nullptr, RD_KAFKA_RESOURCE_PATTERN_ANY,
-                                      nullptr, nullptr, RD_KAFKA_ACL_OPERATION_ANY,
-                                      RD_KAFKA_ACL_PERMISSION_TYPE_ANY, nullptr, 0),
-        rd_kafka_AclBinding_destroy);
-    const Result<Owned<rd_kafka_event_t>> event =
-        ask("list the ACLs", std::bind_front(rd_kafka_DescribeAcls, committed_->get(), all.get()));
-    return event.ok() ? c_array_of(rd_kafka_DescribeAcls_result_acls, event->get()).size() : 0;
 }
 
 Result<Owned<rd_kafka_event_t>> Source::ask(std::string_view doing, const AdminCall& call) {

@@ -6,6 +6,7 @@
 
 #include "core/env/clock.h"
 #include "tools/programs/migrate/kafka_handle.h"
+#include "tools/programs/migrate/source_access.h"
 
 namespace mortar::migrate {
 
@@ -48,7 +49,9 @@ struct SourceGroup {
 
 class Source {
   public:
-    static Result<Source> connect(const Properties& connection, Duration timeout);
+    using GroupFilter = std::function<bool(const std::string&)>;
+    static Result<Source> connect(const Properties& connection, Duration timeout,
+                                  GroupFilter selects_group);
 
     // Repeats an attempt that gets TIMED_OUT, as one does while leaders or coordinators move: for the timeout, and at least once.
     Result<void> retry(const std::function<Result<void>()>& attempt);
@@ -65,8 +68,11 @@ class Source {
     Result<std::vector<std::uint64_t>> offsets_at(const SourceTopic& topic, std::uint64_t unix_ms);
     // A listing can miss a group whose coordinator is moving, so the known ones are asked for by name. They may have no offsets.
     Result<std::vector<SourceGroup>> list_groups(const std::vector<std::string>& known = {});
-    // 0 also if it may not be asked.
-    std::size_t count_acls();
+    // Those that the filter kept out of the last list.
+    const std::vector<std::string>& skipped_groups() const { return skipped_groups_; }
+    // It retries by itself. It knows more about hidden groups after list_groups.
+    Result<SourceAccess> describe_access();
+    bool uses_login() const { return connection_.contains("sasl.username"); }
 
   private:
     Result<void> open_clients();
@@ -78,10 +84,18 @@ class Source {
     // By name, and without their offsets.
     Result<std::map<std::string, SourceGroup>> describe_groups();
     Result<void> fill_group_offsets(std::span<SourceGroup> groups);
+    // Empty for a topic that does not exist.
+    Result<Properties> settings_of(rd_kafka_ResourceType_t type, const std::string& name);
+    Result<std::vector<SourceAcl>> list_acls();
+    std::optional<std::vector<std::string>> list_scram_users();
 
     Properties connection_;
     std::string given_servers_;
     std::string cluster_id_;
+    std::int32_t broker_id_ = 0;     // of any that was last listed
+    bool has_coordinators_ = false;  // a group or __consumer_offsets has been seen
+    GroupFilter selects_group_;
+    std::vector<std::string> skipped_groups_;
     int timeout_ms_ = 0;
     std::unique_ptr<KafkaHandle> committed_;
     std::unique_ptr<KafkaHandle> uncommitted_;

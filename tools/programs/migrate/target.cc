@@ -28,23 +28,42 @@ int Target::run(Fiber& fiber, cli::Session& session, const std::function<int(Tar
     return *exit_code;
 }
 
-std::future<Result<ByteVector>> Target::send(wire::ImportRequest request) {
+std::future<Result<ByteVector>> Target::call(Work work) {
     struct Call {
-        wire::ImportRequest request;
+        Work work;
         std::promise<Result<ByteVector>> result = {};
     };
-    const auto call = std::make_shared<Call>(Call{std::move(request)});
-    std::future<Result<ByteVector>> result = call->result.get_future();
-    session_.loop.post([this, call] {
+    const auto pending = std::make_shared<Call>(Call{std::move(work)});
+    std::future<Result<ByteVector>> result = pending->result.get_future();
+    session_.loop.post([this, pending] {
         if (!std::exchange(is_started_, true)) link_.start();
-        requests_.spawn("migrate.request", [this, call](Fiber& fiber) {
-            call->result.set_value(client::request_until(
-                fiber, session_.env, link_, wire::Op::IMPORT,
-                [&call] { return client::encoded(call->request); }, session_.connect_deadline(),
-                false));
+        requests_.spawn("migrate.request", [this, pending](Fiber& fiber) {
+            pending->result.set_value(pending->work(fiber, session_.query(link_)));
         });
     });
     return result;
+}
+
+std::future<Result<ByteVector>> Target::send(wire::ImportRequest request) {
+    return call([request = std::move(request)](Fiber& fiber, const client::QueryContext& context) {
+        return client::request_until(
+            fiber, context.env, context.link, wire::Op::IMPORT,
+            [&request] { return client::encoded(request); }, context.deadline, false);
+    });
+}
+
+Result<wire::MirrorList> Target::list() {
+    const ByteVector result = MORTAR_TRY(ask(wire::ListMirrors{}));
+    wire::MirrorList listed = MORTAR_TRY(wire::decode_mirror_list(result));
+    is_current_ = listed.action_count >= std::variant_size_v<wire::ImportRequest>;
+    return listed;
+}
+
+Result<void> Target::require_current() {
+    MORTAR_TRY(list());
+    if (is_current_) return {};
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "the leader runs release 0.4.0: upgrade the cluster");
 }
 
 Result<std::optional<wire::MirrorState>> Target::describe(const std::string& topic) {

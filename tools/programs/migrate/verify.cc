@@ -8,6 +8,30 @@
 #include "tools/programs/migrate/comparer.h"
 
 namespace mortar::migrate {
+namespace {
+
+// Only up to its promotion, because it has got records of its own since.
+Result<std::uint64_t> verify_promoted(Comparer& comparer, TopicPair& topic) {
+    const std::string change = topic.find_change_since_promotion();
+    wire::MirrorState& here = topic.here.value();
+    if (!here.promotion.ends.empty()) {
+        here.ends = here.promotion.ends;
+    } else if (change.empty()) {
+        here.ends.resize(topic.shared_count());
+        for (std::size_t i = 0; i < here.ends.size(); ++i)
+            here.ends[i] = topic.partitions[i].end;
+    } else {
+        topic.problem = change;
+        return std::uint64_t{0};
+    }
+    topic.problem.clear();
+    const std::uint64_t equal_count = MORTAR_TRY(comparer.compare(topic));
+    // The source's producers go on during a rehearsal.
+    if (topic.problem.empty() && !here.promotion.is_rehearsal) topic.problem = change;
+    return equal_count;
+}
+
+}  // namespace
 
 Result<int> run_verify(const Migration& migration) {
     constexpr std::chrono::seconds RUNNING_COPY_PATIENCE(5);
@@ -27,8 +51,12 @@ Result<int> run_verify(const Migration& migration) {
             if (may_wait) std::this_thread::sleep_for(std::chrono::milliseconds(100));
             topic.here = MORTAR_TRY(migration.target.describe(topic.name));
         }
-        equal_count += MORTAR_TRY(comparer.compare(topic));
-        if (topic.problem.empty()) topic.problem = topic.find_missing();
+        if (topic.has_promotion) {
+            equal_count += MORTAR_TRY(verify_promoted(comparer, topic));
+        } else {
+            equal_count += MORTAR_TRY(comparer.compare(topic));
+            if (topic.problem.empty()) topic.problem = topic.find_missing();
+        }
         if (SteadyClock::now() < noted_at + NOTE_INTERVAL) continue;
         noted_at = SteadyClock::now();
         print_note(

@@ -22,7 +22,7 @@ ITEMS = dict(re.findall(r"^\| (\w+) \| (.*) \|$", PAGE.split("| Item | Fields |"
 ITEMS["message"] = ITEMS["message"].replace("and the properties", PROPERTIES)
 ITEMS["token"] = re.search(r"A token in the result is `(.*?)`", PAGE)[1]
 RESULTS["BACKUP"] = RESULTS["GROUP"] = ""
-RESULTS["IMPORT"] = "free_bytes u64, topic_count u16"
+RESULTS["IMPORT"] = "free_bytes u64, topic_count u16, action_count u16, group_free_bytes u64"
 untested = {name for _, name, _, _ in QUERIES}
 
 
@@ -108,6 +108,6 @@ with socket.create_connection((host, int(port)), timeout=60) as connection, conn
     expect(token, name=b"example", permissions=permissions)
     expect(ask("TOKEN", action=2, name=b"example", expected=token["token_id"], permissions=none), revocation_count=1, tokens=[])
     ask("BACKUP", action=3, backup_id=7)
-    expect(ask("IMPORT"), topic_count=0)
+    expect(ask("IMPORT"), topic_count=0, action_count=18)
 assert QUERIES and not untested, f"not tested: {untested}"
 print(f"{len(QUERIES)} queries")

@@ -58,8 +58,8 @@ Result<LoginComparison> compare_logins(Target& target, const SourceAccess& acces
         }
     }
     // So a copy that is interrupted grants nothing that the source denies.
-    std::ranges::stable_partition(compared.missing, &wire::ImportedAcl::is_denial,
-                                  &SourceAcl::binding);
+    std::stable_partition(compared.missing.begin(), compared.missing.end(),
+                          [](const SourceAcl& acl) { return acl.binding.is_denial; });
     return compared;
 }
 

@@ -98,6 +98,7 @@ void Partition::check_invariants() const {
 void Partition::adopt_log(Sequence known_committed) {
     MORTAR_ASSERT(state_ == State::OPEN && quarantine_ == Quarantine::NONE);
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
+    tally_ = RecordTally(log_->last_sequence());
     raise_commit_floor(known_committed);
     log_->set_on_flushed([this] { on_log_event(); });
     log_->set_before_checkpoint(
@@ -360,7 +361,10 @@ Result<Sequence> Partition::append(const Record& record) {
 }
 
 void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime now) {
-    event_times_.forget_through(log_->trimmed().last);
+    const Sequence trimmed = log_->trimmed().last;
+    tally_.forget_through(trimmed);
+    tally_.add(sequence.plus(record.span - 1), tallied_bytes(record));
+    event_times_.forget_through(trimmed);
     event_times_.on_appended(record, sequence);
     arrivals_.add(sequence, message_bytes_of(record), now, record.span);
     if (record.span > 1) uncommitted_spans_.add(sequence, sequence.plus(record.span - 1));
@@ -412,6 +416,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     if (log != log_) return make_error(ErrorCode::LOG_CLOSED, log_name(key_));
     replace_windows(std::move(kept.windows));
     arrivals_.on_truncated(keep_through);
+    tally_.on_truncated(keep_through);
     uncommitted_batches_.on_truncated(keep_through);
     uncommitted_spans_.on_truncated(keep_through);
     if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;

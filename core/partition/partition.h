@@ -24,6 +24,7 @@
 #include "core/partition/arrivals.h"
 #include "core/partition/event_time_index.h"
 #include "core/partition/producer_window.h"
+#include "core/partition/record_tally.h"
 #include "core/partition/uncommitted_batches.h"
 #include "core/replica/replicated_log.h"
 
@@ -115,6 +116,9 @@ class Partition final : public ReplicatedLog {
     WindowEncoding stored_window_encoding() const;
     const Arrivals& arrivals() const { return arrivals_; }
     void restore_arrivals(const std::vector<Arrivals::Mark>& marks) { arrivals_.restore(marks); }
+    // It starts at the end that the log had when it was last opened. Whoever reads earlier records may prepend them.
+    const RecordTally& tally() const { return tally_; }
+    void prepend_tally(const RecordTally& earlier) { tally_.prepend(earlier); }
     EventTimeIndex& event_times() { return event_times_; }
     // Messages without a producer_id that came in this life.
     std::uint64_t non_idempotent_count() const { return non_idempotent_count_; }
@@ -262,6 +266,7 @@ class Partition final : public ReplicatedLog {
     ProducerWindows windows_;
     std::unique_ptr<CommittedWindows> committed_windows_;
     Arrivals arrivals_;
+    RecordTally tally_;
     EventTimeIndex event_times_;
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;

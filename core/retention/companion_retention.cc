@@ -9,7 +9,8 @@ namespace mortar {
 
 Result<std::vector<SegmentExtent>> CompanionRetention::pieces(Fiber& fiber, const Topic& source,
                                                               const Topic& companion,
-                                                              std::uint16_t index) {
+                                                              std::uint16_t index,
+                                                              RecordCounter* counter) {
     std::vector<SegmentExtent> translated;
     const PartitionKey key{companion.topic_id, PartitionIndex(index)};
     const Partition* partition = partitions_.find(key);
@@ -18,9 +19,15 @@ Result<std::vector<SegmentExtent>> CompanionRetention::pieces(Fiber& fiber, cons
     const Sequence start_after = log->trimmed().last;
     std::vector<SegmentExtent> stored =
         MORTAR_TRY(log->pieces(fiber, limited_segment_bytes(source, *log)));
+    const PartitionCompaction& state = source.compaction.of(index);
+    if (counter != nullptr) {
+        // While the chunks of two passes are in use, their order is not that of their messages, so none of them counts.
+        const Sequence through = state.cursor < state.log_through ? Sequence(0) : state.pass_last;
+        MORTAR_TRY(counter->recount(fiber, key, start_after, through, stored));
+    }
     drop_replaced_pieces(stored, start_after, companion.retention.trimmed_through(index));
     for (const SegmentExtent& piece : stored) {
-        if (piece.last > source.compaction.of(index).pass_last) break;
+        if (piece.last > state.pass_last) break;
         if (const std::optional<Sequence> end = MORTAR_TRY(end_of(fiber, key, piece.last)))
             translated.push_back({*end, piece.size_bytes});
     }

@@ -8,6 +8,7 @@
 
 #include "core/meta/catalog.h"
 #include "core/partition/partition_table.h"
+#include "core/retention/record_counter.h"
 
 namespace mortar {
 
@@ -16,8 +17,10 @@ class CompanionRetention {
     explicit CompanionRetention(PartitionTable& partitions) : partitions_(partitions) {}
 
     // The compacted part of a partition in pieces, which ascend and end at sequences of the source.
+    // counter: null if the sizes are those of the files.
     Result<std::vector<SegmentExtent>> pieces(Fiber& fiber, const Topic& source,
-                                              const Topic& companion, std::uint16_t index);
+                                              const Topic& companion, std::uint16_t index,
+                                              RecordCounter* counter);
     // For each partition: the chunks up to this one hold nothing that readers can see.
     Result<std::vector<Sequence>> removable(Fiber& fiber, const Topic& source,
                                             const Topic& companion);

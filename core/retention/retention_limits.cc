@@ -43,7 +43,7 @@ Positions RetentionLimits::committed_ends(const Topic& topic) const {
     return ends;
 }
 
-Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topic) const {
+Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topic) {
     const TopicRetention& retention = topic.retention;
     Positions through = MORTAR_TRY(beyond_size(fiber, topic));
     MORTAR_ASSERT(through.size() == topic.partition_count);
@@ -61,7 +61,13 @@ Result<Positions> RetentionLimits::beyond_limits(Fiber& fiber, const Topic& topi
     return through;
 }
 
-Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic) const {
+Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic) {
+    RecordCounter* counter = limit_counts_records(topic) ? &counter_ : nullptr;
+    if (counter == nullptr) {
+        counter_.forget(topic.topic_id);
+    } else {
+        counter->begin_topic(topic.topic_id, file_bytes(topic) > topic.retention.policy.max_bytes);
+    }
     if (topic.retention.policy.max_bytes == 0) return Positions(topic.partition_count);
     std::vector<std::vector<SegmentExtent>> pieces(topic.partition_count);
     std::optional<Topic> companion;
@@ -75,10 +81,13 @@ Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic)
         const std::shared_ptr<PartitionLog> log = partition->shared_log();
         const Sequence start_after = log->trimmed().last;
         pieces[i] = MORTAR_TRY(log->pieces(fiber, limited_segment_bytes(topic, *log)));
+        if (counter != nullptr)
+            MORTAR_TRY(counter->recount(fiber, partition_of(topic, i), start_after,
+                                        Sequence(UINT64_MAX), pieces[i]));
         if (companion && topic.compaction.log_through(i) > topic.retention.trimmed_through(i)) {
             drop_replaced_pieces(pieces[i], start_after, topic.compaction.log_through(i));
             const std::vector<SegmentExtent> compacted =
-                MORTAR_TRY(companions_.pieces(fiber, topic, *companion, i));
+                MORTAR_TRY(companions_.pieces(fiber, topic, *companion, i, counter));
             pieces[i].insert(pieces[i].begin(), compacted.begin(), compacted.end());
         }
         std::erase_if(pieces[i], [&](const SegmentExtent& piece) {
@@ -88,6 +97,17 @@ Result<Positions> RetentionLimits::beyond_size(Fiber& fiber, const Topic& topic)
     }
     return plan_size_limit(pieces, topic.retention.policy.max_bytes, window_bytes,
                            partition_bytes_min(topic));
+}
+
+std::uint64_t RetentionLimits::file_bytes(const Topic& topic) const {
+    std::uint64_t bytes = 0;
+    for (const TopicId topic_id : {topic.topic_id, topic.compaction.companion}) {
+        for (std::uint16_t i = 0; topic_id != TopicId(0) && i < topic.partition_count; ++i) {
+            if (const Partition* partition = partitions_.find({topic_id, PartitionIndex(i)}))
+                bytes += partition->size_bytes();
+        }
+    }
+    return bytes;
 }
 
 std::optional<TopicAged> RetentionLimits::next_age(const Topic& topic) {
@@ -116,6 +136,7 @@ std::optional<TopicAged> RetentionLimits::next_age(const Topic& topic) {
 }
 
 MonoTime RetentionLimits::next_due(const Topic& topic) const {
+    if (counter_.is_unfinished(topic.topic_id)) return clock_.now();
     if (topic.retention.policy.max_age_ms == 0) return NEVER;
     const Positions ends = committed_ends(topic);
     for (std::size_t i = 0; i < ends.size(); ++i) {
@@ -124,6 +145,11 @@ MonoTime RetentionLimits::next_due(const Topic& topic) const {
                    milliseconds(static_cast<std::int64_t>(age_step_ms(topic.retention.policy)));
     }
     return NEVER;
+}
+
+void RetentionLimits::forget(TopicId topic_id) {
+    aged_at_.erase(topic_id);
+    counter_.forget(topic_id);
 }
 
 }  // namespace mortar

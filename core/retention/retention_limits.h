@@ -17,11 +17,16 @@ class RetentionLimits {
   public:
     RetentionLimits(const Clock& clock, const MetadataLog& metadata, PartitionTable& partitions,
                     CompanionRetention& companions)
-        : clock_(clock), metadata_(metadata), partitions_(partitions), companions_(companions) {}
+        : clock_(clock),
+          metadata_(metadata),
+          partitions_(partitions),
+          companions_(companions),
+          counter_(partitions) {}
 
+    void begin_round() { counter_.begin_round(); }
     Positions committed_ends(const Topic& topic) const;
     // topic: a copy, because the catalog may change meanwhile.
-    Result<Positions> beyond_limits(Fiber& fiber, const Topic& topic) const;
+    Result<Positions> beyond_limits(Fiber& fiber, const Topic& topic);
 
     // The mutation that would bring the topic's marks up to date, if one is due.
     std::optional<TopicAged> next_age(const Topic& topic);
@@ -29,15 +34,17 @@ class RetentionLimits {
     void on_aged(TopicId topic_id) { aged_at_[topic_id] = clock_.now(); }
     // When the topic needs its next visit although nothing happens to it.
     MonoTime next_due(const Topic& topic) const;
-    void forget(TopicId topic_id) { aged_at_.erase(topic_id); }
+    void forget(TopicId topic_id);
 
   private:
-    Result<Positions> beyond_size(Fiber& fiber, const Topic& topic) const;
+    Result<Positions> beyond_size(Fiber& fiber, const Topic& topic);
+    std::uint64_t file_bytes(const Topic& topic) const;
 
     const Clock& clock_;
     const MetadataLog& metadata_;
     PartitionTable& partitions_;
     CompanionRetention& companions_;
+    RecordCounter counter_;
     std::map<TopicId, MonoTime> aged_at_;  // time up to here is counted, or given up
 };
 

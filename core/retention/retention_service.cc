@@ -72,6 +72,7 @@ void RetentionService::run(Fiber& fiber) {
 }
 
 Result<void> RetentionService::run_round(Fiber& fiber) {
+    limits_.begin_round();
     for (const TopicId topic_id : partitions_.take_grown_topics())
         agenda_.add(topic_id);
     for (const TopicId topic_id : holds_.take_changed_topics())

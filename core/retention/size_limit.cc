@@ -10,9 +10,7 @@ namespace mortar {
 
 std::uint64_t partition_bytes_min(const Topic& topic) {
     if (!topic.settings.contains(SETTING_RETENTION_BYTES)) return 0;
-    const std::uint64_t share = topic.retention.policy.max_bytes / topic.partition_count;
-    // The sizes of segments include padding and preallocated space, which Kafka does not count.
-    return share + share / 8;
+    return topic.retention.policy.max_bytes / topic.partition_count;
 }
 
 std::vector<Sequence> plan_size_limit(const std::vector<std::vector<SegmentExtent>>& segments,

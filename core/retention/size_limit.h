@@ -11,6 +11,10 @@ struct Topic;
 
 // What each partition keeps because the limit was set as Kafka's retention.bytes, which is a minimum. 0 for a native limit.
 std::uint64_t partition_bytes_min(const Topic& topic);
+// Such a limit counts the bytes of records. A native limit counts those of the files, with their padding.
+inline bool limit_counts_records(const Topic& topic) {
+    return partition_bytes_min(topic) > 0;
+}
 
 // segments: of each partition, oldest first, and oversized ones in pieces. Returns the last sequence to remove from each, or 0.
 // The largest partitions shrink first, so a quiet partition keeps its messages. A partition's last segment always stays.

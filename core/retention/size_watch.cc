@@ -13,8 +13,7 @@ namespace {
 // The formula of docs/retention.md.
 bool exceeds_limit(const Topic& topic, std::uint64_t bytes) {
     constexpr std::uint64_t BYTES_PER_PARTITION = 64u << 10;
-    const std::uint64_t max_bytes = std::max(topic.retention.policy.max_bytes,
-                                             partition_bytes_min(topic) * topic.partition_count);
+    const std::uint64_t max_bytes = topic.retention.policy.max_bytes;
     return bytes > max_bytes &&
            bytes - max_bytes > max_bytes / 4 + BYTES_PER_PARTITION * topic.partition_count;
 }
@@ -24,7 +23,7 @@ bool exceeds_limit(const Topic& topic, std::uint64_t bytes) {
 MonoTime SizeWatch::check(Fiber& fiber, const Topic& topic, std::uint64_t windows_bytes) {
     const TopicId topic_id = topic.topic_id;
     if (topic.retention.policy.max_bytes == 0 ||
-        !exceeds_limit(topic, windows_bytes + bytes_through(ends_of(topic)))) {
+        !exceeds_limit(topic, windows_bytes + bytes_through(topic, ends_of(topic)))) {
         forget(topic_id);
         return NEVER;
     }
@@ -33,7 +32,7 @@ MonoTime SizeWatch::check(Fiber& fiber, const Topic& topic, std::uint64_t window
     const MonoTime due = deadline_after(env_.clock, GRACE);
     const Sample earlier = std::exchange(latest, {due, ends_of(topic)});
     if (!earlier.ends.empty())
-        review(fiber, Topic(topic), bytes_through(earlier.ends), windows_bytes);
+        review(fiber, Topic(topic), bytes_through(topic, earlier.ends), windows_bytes);
     return due;
 }
 
@@ -88,11 +87,15 @@ SizeWatch::Ends SizeWatch::ends_of(const Topic& topic) const {
     return ends;
 }
 
-std::uint64_t SizeWatch::bytes_through(const Ends& ends) const {
+std::uint64_t SizeWatch::bytes_through(const Topic& topic, const Ends& ends) const {
     std::uint64_t bytes = 0;
     for (const auto& [key, end] : ends) {
         const Partition* partition = partitions_.find(key);
         if (partition == nullptr) continue;
+        if (limit_counts_records(topic)) {
+            bytes += partition->tally().bytes_between(partition->trimmed().last, end);
+            continue;
+        }
         for (const SegmentExtent& segment : partition->log().extents())
             bytes += segment.last <= end ? segment.size_bytes : 0;
     }

@@ -37,7 +37,7 @@ class SizeWatch {
                 std::uint64_t windows_bytes);
     Result<std::uint64_t> indivisible_bytes(Fiber& fiber, const Topic& topic) const;
     Ends ends_of(const Topic& topic) const;
-    std::uint64_t bytes_through(const Ends& ends) const;
+    std::uint64_t bytes_through(const Topic& topic, const Ends& ends) const;
 
     Env& env_;
     PartitionTable& partitions_;

@@ -369,6 +369,9 @@ struct WorldView {
     // While that trim is reported: at least what it leaves of its topic, on the leader that proposed it. UINT64_MAX if unknown.
     std::function<std::uint64_t(PartitionKey, Sequence through)> kept_bytes =
         [](PartitionKey, Sequence) { return UINT64_MAX; };
+    // What the stored batches after that sequence would take in Kafka's files. Nothing if any other record follows it.
+    std::function<std::optional<std::uint64_t>(PartitionKey, Sequence after)> kafka_bytes_after =
+        [](PartitionKey, Sequence) { return std::nullopt; };
     // The last sequence whose move to the companion is committed. Views of a log still show all that was ever in it.
     std::function<Sequence(PartitionKey)> compacted_through = [](PartitionKey) {
         return Sequence(0);

@@ -231,11 +231,24 @@ std::optional<Seen> RemovalChecker::find_in_catalog(Broker& leading, const Topic
         }
     }
     const std::uint64_t slack = 2 * std::min(segment_max_bytes_, UNSPLIT_BYTES) + OVERSHOOT_BYTES;
-    if (policy.max_bytes == 0 || is_held ||
-        status.size_bytes <= policy.max_bytes + topic.partition_count * slack)
-        return std::nullopt;
-    return Seen{fmt::format("{} has {} bytes, with a limit of {}", topic.name, status.size_bytes,
-                            policy.max_bytes)};
+    if (policy.max_bytes == 0 || is_held) return std::nullopt;
+    const std::uint64_t bytes = limited_bytes(topic, status.size_bytes);
+    if (bytes <= policy.max_bytes + topic.partition_count * slack) return std::nullopt;
+    return Seen{
+        fmt::format("{} has {} bytes, with a limit of {}", topic.name, bytes, policy.max_bytes)};
+}
+
+// retention.bytes counts batches and no padding. It may miss a sixteenth of them.
+std::uint64_t RemovalChecker::limited_bytes(const Topic& topic, std::uint64_t file_bytes) const {
+    if (!topic.settings.contains("retention.bytes")) return file_bytes;
+    std::uint64_t bytes = 0;
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        const std::optional<std::uint64_t> kept = world_.kafka_bytes_after(
+            {topic.topic_id, PartitionIndex(i)}, topic.retention.trimmed_through(i));
+        if (!kept) return file_bytes;
+        bytes += *kept;
+    }
+    return bytes - bytes / 16;
 }
 
 std::optional<Seen> RemovalChecker::find_on_disk(BrokerNode& broker, PartitionKey log,

@@ -17,10 +17,11 @@ class RemovalChecker final : public KafkaChecker {
         std::vector<Sequence> settled = {};  // by a group that may be gone
     };
 
-    RemovalChecker(const std::vector<std::unique_ptr<BrokerNode>>& brokers, const Params& params,
-                   Violations& violations)
+    RemovalChecker(const std::vector<std::unique_ptr<BrokerNode>>& brokers, const WorldView& world,
+                   const Params& params, Violations& violations)
         : KafkaChecker(50, violations),
           brokers_(brokers),
+          world_(world),
           segment_max_bytes_(params["segment_max_bytes"]) {}
 
     void on_pub_ok(const PubRequest& request, const wire::PubResult& result) override;
@@ -63,10 +64,12 @@ class RemovalChecker final : public KafkaChecker {
     std::optional<Seen> find_in_catalog(Broker& leading, const Topic& topic,
                                         const std::vector<GroupView>& groups,
                                         const Expectation& expected) const;
+    std::uint64_t limited_bytes(const Topic& topic, std::uint64_t file_bytes) const;
     std::optional<Seen> find_on_disk(BrokerNode& broker, PartitionKey log, Sequence trimmed,
                                      Sequence end) const;
 
     const std::vector<std::unique_ptr<BrokerNode>>& brokers_;
+    const WorldView& world_;
     std::uint64_t segment_max_bytes_;
     std::map<PartitionKey, std::map<Sequence, std::size_t>> payload_bytes_;
     std::set<std::string> not_by_size_;  // topics that may lose messages for another reason

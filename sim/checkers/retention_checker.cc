@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdlib>
 
 #include "core/meta/catalog.h"
 #include "sim/checkers/subjects.h"
@@ -50,6 +51,15 @@ void RetentionChecker::on_admin(const AdminRequest& admin) {
         widest.max_bytes = lower_limit(widest.max_bytes, policy.max_bytes);
         widest.when_settled = widest.when_settled || policy.when_settled;
         asked.ever_limits = asked.ever_limits || policy.max_age_ms > 0 || policy.max_bytes > 0;
+        asked.ever_limits_files = asked.ever_limits_files || policy.max_bytes > 0;
+    } else if (const auto setting = request->manage->settings.find("retention.bytes");
+               setting != request->manage->settings.end()) {
+        const std::int64_t bytes = std::strtoll(setting->second.c_str(), nullptr, 10);
+        if (setting->second.empty() || bytes < 0) return;
+        asked.partition_bytes = lower_limit(
+            asked.partition_bytes, std::max<std::uint64_t>(static_cast<std::uint64_t>(bytes), 1));
+        asked.widest.max_bytes = lower_limit(asked.widest.max_bytes, asked.partition_bytes);
+        asked.ever_limits = true;
     }
 }
 
@@ -143,10 +153,19 @@ MonoTime RetentionChecker::published_after(PartitionKey key, Sequence sequence) 
     return next == times.begin() ? MonoTime{} : std::prev(next)->second;
 }
 
-// A size limit leaves three quarters of itself.
-bool RetentionChecker::is_named_by_limit(const Asked& asked, PartitionKey key, Sequence sequence) {
+// A size limit leaves three quarters of itself in the topic's files. retention.bytes also leaves all of itself in each
+// partition's batches.
+bool RetentionChecker::is_named_by_size(const Asked& asked, PartitionKey key,
+                                        Sequence sequence) const {
     const std::uint64_t max_bytes = asked.widest.max_bytes;
-    if (max_bytes > 0 && world_.kept_bytes(key, sequence) >= max_bytes - max_bytes / 4) return true;
+    if (max_bytes == 0 || world_.kept_bytes(key, sequence) < max_bytes - max_bytes / 4)
+        return false;
+    if (asked.ever_limits_files || world_.may_be_deleted(key.topic_id)) return true;
+    return world_.kafka_bytes_after(key, sequence).value_or(UINT64_MAX) >= asked.partition_bytes;
+}
+
+bool RetentionChecker::is_named_by_limit(const Asked& asked, PartitionKey key, Sequence sequence) {
+    if (is_named_by_size(asked, key, sequence)) return true;
     if (asked.widest.max_age_ms == 0) return false;
     const Duration age = on_fastest_clock(clock_.now() - published_after(key, sequence));
     return !world_.clocks_keep_margin ||

@@ -46,7 +46,9 @@ class RetentionChecker final : public KafkaChecker {
     };
     // Whatever may be in force for a topic.
     struct Asked {
-        RetentionPolicy widest;  // with the lowest of the limits
+        RetentionPolicy widest;             // with the lowest of the limits
+        std::uint64_t partition_bytes = 0;  // the lowest retention.bytes
+        bool ever_limits_files = false;     // with a native size limit, which replaces that
         bool ever_drops = false;
         bool ever_limits = false;      // or purges
         std::size_t open_alters = 0;   // that may yet take effect
@@ -71,6 +73,7 @@ class RetentionChecker final : public KafkaChecker {
     void end_request(const AdminRequest& admin, bool is_acknowledged = false);
     void note_sent(PartitionKey log, Sequence sequence);
     MonoTime published_after(PartitionKey key, Sequence sequence);
+    bool is_named_by_size(const Asked& asked, PartitionKey key, Sequence sequence) const;
     bool is_named_by_limit(const Asked& asked, PartitionKey key, Sequence sequence);
 
     const WorldView& world_;

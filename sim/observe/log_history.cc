@@ -96,4 +96,14 @@ std::optional<Sequence> LogHistory::first_unstable(PartitionKey log, Sequence th
     return std::nullopt;
 }
 
+std::optional<std::uint64_t> LogHistory::kafka_bytes_after(PartitionKey log, Sequence after) {
+    std::uint64_t bytes = 0;
+    for (std::optional<SeenRecord> record = find(log, after.value + 1); record;
+         record = find(log, record->span.last + 1)) {
+        if (record->span.kafka_bytes == 0 || record->is_plain()) return std::nullopt;
+        bytes += record->span.kafka_bytes;
+    }
+    return bytes;
+}
+
 }  // namespace mortar::sim

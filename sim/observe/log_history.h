@@ -25,6 +25,7 @@ class LogHistory {
     std::optional<Sequence> first_message(PartitionKey log, Sequence first, Sequence last,
                                           ReadIsolation isolation);
     std::optional<Sequence> first_unstable(PartitionKey log, Sequence through);
+    std::optional<std::uint64_t> kafka_bytes_after(PartitionKey log, Sequence after);
 
   private:
     struct Transactions {

@@ -40,6 +40,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     view.compacted_through = std::bind_front(&TrimWatch::compacted, &trims);
     view.first_message = std::bind_front(&LogHistory::first_message, &history);
     view.first_unstable = std::bind_front(&LogHistory::first_unstable, &history);
+    view.kafka_bytes_after = std::bind_front(&LogHistory::kafka_bytes_after, &history);
     view.may_be_deleted = [this](TopicId topic_id) { return trims.is_deleted(topic_id); };
     view.has_disk_error = [this](std::size_t broker) {
         const InjectedErrors& injected = brokers[broker]->node().disk().injected_errors();
@@ -62,7 +63,7 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(std::move(retention));
     checkers.push_back(make_boundary_checker(view, violations));
     checkers.push_back(make_admin_checker(brokers, view, violations));
-    auto removal = std::make_unique<RemovalChecker>(brokers, params, violations);
+    auto removal = std::make_unique<RemovalChecker>(brokers, view, params, violations);
     removals = removal.get();
     checkers.push_back(std::move(removal));
     if (!has_kafka(params)) return;

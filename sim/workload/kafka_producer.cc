@@ -88,7 +88,15 @@ class KafkaProducer final : public KafkaEpisode {
         if (request.policy.keeps_everything()) return {};
         admin_ = std::make_unique<client::Link>(env_, link_options());
         admin_->start();
-        (void)client::manage(fiber, env_, *admin_, KAFKA_TOPIC, request, after(seconds(3)));
+        if (params["retention"] == BY_SIZE && params["topic_settings"] != 0 &&
+            format_plan(params).first >= 4) {
+            const TopicSettings settings{
+                {SETTING_RETENTION_BYTES, std::to_string(request.policy.max_bytes)}};
+            (void)client::configure(fiber, env_, *admin_, KAFKA_TOPIC, std::nullopt, settings,
+                                    after(seconds(3)));
+        } else {
+            (void)client::manage(fiber, env_, *admin_, KAFKA_TOPIC, request, after(seconds(3)));
+        }
         admin_->close(fiber);
         return {};
     }

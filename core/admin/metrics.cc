@@ -91,6 +91,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_compaction_key_map_bytes", "gauge", "Memory that compaction uses for keys."},
     {"mortarmq_transaction_age_seconds", "gauge",
      "Age of the oldest transaction that holds a partition back."},
+    {"mortarmq_compaction_delayed_writes_total", "counter",
+     "Messages and batches that this leader has delayed because compaction was behind."},
 }};
 
 namespace {
@@ -199,6 +201,7 @@ void add_node(Samples& samples, const NodeStatus& node) {
         samples.add(Metric::COMPACTION_WRITTEN, "", node.compaction->written_bytes);
         samples.add(Metric::COMPACTION_REMOVED, "", node.compaction->removed_count);
         samples.add(Metric::COMPACTION_MEMORY, "", node.compaction->key_map_bytes);
+        samples.add(Metric::COMPACTION_DELAYED, "", node.compaction->delayed_count);
     }
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);

@@ -73,8 +73,9 @@ enum class Metric : std::uint8_t {
     COMPACTION_REMOVED,
     COMPACTION_MEMORY,
     TRANSACTION_AGE,
+    COMPACTION_DELAYED,
 };
-inline constexpr std::size_t METRIC_COUNT = 48;
+inline constexpr std::size_t METRIC_COUNT = 49;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

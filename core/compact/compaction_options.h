@@ -13,6 +13,7 @@ struct CompactionOptions {
         128U << 10;  // at most this default; a larger record gets a chunk of its own
     std::uint64_t step_bytes = 32U << 20;  // copied between two switches
     std::uint64_t dirty_bytes_min = 1U << 20;
+    std::uint64_t excess_bytes_max = 32U << 20;  // of all partitions; more slows their producers
     Duration grace = seconds(30);  // the age below which messages stay, unless the topic lowers it
     Duration interval = seconds(1);  // between two checks of a partition
 };

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "core/fiber/deadline.h"
-#include "core/produce/pace.h"
+#include "core/produce/publish.h"
 
 namespace mortar {
 namespace {
@@ -15,6 +15,10 @@ constexpr Duration PRODUCER_WINDOW = milliseconds(100);
 constexpr std::uint64_t BUSY_BYTES_PER_MS = 1024;
 constexpr std::int64_t PAUSE_PER_WORK = 3;
 constexpr std::uint64_t BACKLOG_READS_PER_ARRIVED_BYTE = 3;
+constexpr std::uint64_t READ_BYTES_PER_THROTTLED_BYTE = 4;
+constexpr std::uint64_t THROTTLED_BURST_DIVISOR = 8;
+// Producers must not wait for a pass that is itself waiting, as it does for a backup.
+constexpr std::int64_t THROTTLING_INTERVALS = 3;
 
 }  // namespace
 
@@ -27,13 +31,30 @@ void CompactionPace::on_backlog_read(std::uint64_t bytes) {
     repaid_bytes_ += bytes / BACKLOG_READS_PER_ARRIVED_BYTE;
 }
 
+void CompactionPace::on_progress(std::uint64_t bytes) {
+    has_progress_ = true;
+    parts_.publisher.throttle().grant(bytes / READ_BYTES_PER_THROTTLED_BYTE);
+}
+
+bool CompactionPace::end_round() {
+    TopicThrottle& throttle = parts_.publisher.throttle();
+    if (std::exchange(has_progress_, false) && throttle.is_active()) {
+        throttle_producers();
+    } else {
+        throttle.release();
+    }
+    return throttle.is_active();
+}
+
 Result<void> CompactionPace::give_way(Fiber& fiber) {
     Env& env = parts_.env;
     charge(env.clock.now() - resumed_at_);
     Duration pause;
     if (unpaid_ >= COMPACTION_SLICE) {
         sample_producers();
-        if (are_producers_busy_ && repaid_bytes_ >= owed_bytes_) pause = unpaid_ * PAUSE_PER_WORK;
+        const bool is_in_debt =
+            repaid_bytes_ < owed_bytes_ || parts_.publisher.throttle().is_holding();
+        if (are_producers_busy_ && !is_in_debt) pause = unpaid_ * PAUSE_PER_WORK;
         unpaid_ = {};
     }
     if (pause > Duration{}) {
@@ -44,7 +65,16 @@ Result<void> CompactionPace::give_way(Fiber& fiber) {
     }
     resume();
     if (fiber.is_cancelled()) return make_error(ErrorCode::CANCELLED);
+    if (resumed_at_ >= next_throttling_at_) throttle_producers();
     return {};
+}
+
+void CompactionPace::throttle_producers() {
+    const MonoTime now = parts_.env.clock.now();
+    next_throttling_at_ = now + parts_.options.interval;
+    parts_.publisher.throttle().hold(find_behind_(),
+                                     now + parts_.options.interval * THROTTLING_INTERVALS,
+                                     parts_.options.excess_bytes_max / THROTTLED_BURST_DIVISOR);
 }
 
 void CompactionPace::sample_producers() {

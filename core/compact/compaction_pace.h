@@ -3,9 +3,13 @@
 //           a third of its size, and the compacted bytes L once, for their whole size. So it leaves a backlog of 2/3 D + L, which
 //           converges to 3 L, where copying adds a third to the producers' writes. A partition that gets mostly new keys
 //           causes no debt: its backlog is live data, which compaction cannot free.
+//           If it falls behind all the same, the producers of those topics may append only a quarter of what it reads. A pass reads
+//           its backlog twice, so about half as much arrives meanwhile, and the backlog shrinks.
 // Errors:   CANCELLED.
 // Suspends: give_way.
 #pragma once
+
+#include <set>
 
 #include "core/compact/compaction_parts.h"
 
@@ -14,8 +18,15 @@ namespace mortar {
 class CompactionPace {
   public:
     // take_debt: the Arrivals::message_bytes since its last call that are debt.
-    CompactionPace(const CompactionParts& parts, std::function<std::uint64_t()> take_debt)
-        : parts_(parts), take_debt_(std::move(take_debt)) {}
+    // find_behind: the topics in which compaction has fallen behind.
+    CompactionPace(const CompactionParts& parts, std::function<std::uint64_t()> take_debt,
+                   std::function<std::set<TopicId>()> find_behind)
+        : parts_(parts), take_debt_(std::move(take_debt)), find_behind_(std::move(find_behind)) {}
+
+    // A pass has read records of this size.
+    void on_progress(std::uint64_t bytes);
+    // True if producers are still throttled, so that the next round must begin at once. Otherwise they are released.
+    bool end_round();
 
     // All that was due has been compacted.
     void on_caught_up();
@@ -31,9 +42,13 @@ class CompactionPace {
 
   private:
     void sample_producers();
+    void throttle_producers();
 
     const CompactionParts& parts_;
     std::function<std::uint64_t()> take_debt_;
+    std::function<std::set<TopicId>()> find_behind_;
+    MonoTime next_throttling_at_;
+    bool has_progress_ = false;  // in this round
     MonoTime sampled_at_;
     std::uint64_t produced_bytes_ = 0;  // until then, in all topics
     std::uint64_t owed_bytes_ = 0;

@@ -88,6 +88,7 @@ Result<CompactionPass::Outcome> CompactionPass::map_keys(Fiber& fiber) {
             if (record.last() > plan_.limit) return Outcome::REACHED_LIMIT;
             if (!MORTAR_TRY(map_record(record))) return Outcome::MAP_FILLED;
             head_.pass_end = record.last();
+            covered_bytes_ += record_bytes(record);
         }
     }
 }
@@ -126,13 +127,16 @@ Result<void> CompactionPass::copy_survivors(Fiber& fiber) {
 
 Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
     Sequence last_tombstone;
+    std::uint64_t tombstone_count = 0;
     kept_.clear();
     MORTAR_TRY(scanner_.scan(yielder_, record, [&](std::span<const ScannedMessage> messages) {
         prefetch(messages);
         for (const ScannedMessage& message : messages) {
             const bool is_kept = survives(message);
             kept_.add(message.sequence, is_kept);
-            if (is_kept && message.is_tombstone) last_tombstone = message.sequence;
+            if (!is_kept || !message.is_tombstone) continue;
+            last_tombstone = message.sequence;
+            ++tombstone_count;
         }
     }));
     const std::span<const Record> survivors = MORTAR_TRY(filter_.filter(yielder_, record, kept_));
@@ -147,8 +151,12 @@ Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
     has_begun_chunk_ = true;
     head_.leader_epoch = record.leader_epoch;
     head_.last_tombstone = std::max(head_.last_tombstone, last_tombstone);
+    const std::size_t bytes_before = chunk_.bytes();
     for (const Record& survivor : survivors)
         chunk_.add(survivor);
+    if (tombstone_count > 0)
+        tombstones_.add(last_tombstone,
+                        (chunk_.bytes() - bytes_before) * tombstone_count / kept_.count);
     chunk_record_count_ += survivors.size();
     unswitched_bytes_ += record_bytes(record);
     parts_.stats.removed_count += kept_.flags.size() - kept_.count;
@@ -202,6 +210,7 @@ Result<RecordBatch> CompactionPass::read(Fiber& fiber, Sequence from, Sequence t
         if (!batch.ok()) return batch.error();
         const std::uint64_t bytes = total_record_bytes(batch->records);
         parts_.stats.read_bytes += bytes;
+        pace_.on_progress(bytes);
         pace_.charge(READ_KIB_COST * static_cast<std::int64_t>(bytes >> 10));
         if (batch->pass == NOT_COMPACTED) {
             pace_.on_backlog_read(total_message_bytes(batch->records));

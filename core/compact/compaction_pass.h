@@ -43,7 +43,11 @@ class CompactionPass {
     // Its last step may still be queued.
     Result<Outcome> run(Fiber& fiber);
     // Of the partition, after the run.
-    std::uint64_t compacted_bytes() const { return plan_.state.pass_bytes; }
+    const PartitionCompaction& state() const { return plan_.state; }
+    // Of the backlog, up to the end of the pass.
+    std::uint64_t covered_bytes() const { return covered_bytes_; }
+    // What the surviving tombstones take in the chunks. One that shares a record with other messages counts as an equal part.
+    const RecordTally& tombstones() const { return tombstones_; }
 
   private:
     Result<Outcome> map_keys(Fiber& fiber);
@@ -74,6 +78,8 @@ class CompactionPass {
     bool has_begun_chunk_ = false;
     Sequence visible_first_;
     std::uint64_t unswitched_bytes_ = 0;  // of the source
+    std::uint64_t covered_bytes_ = 0;
+    RecordTally tombstones_;
 };
 
 }  // namespace mortar

@@ -23,6 +23,7 @@ struct CompactionStats {
     std::uint64_t removed_count = 0;  // messages
     std::uint64_t key_map_bytes = 0;
     std::uint64_t failing_partition_count = 0;
+    std::uint64_t delayed_count = 0;  // producers' messages and batches that had to wait
 };
 
 class CompactionStatus {

@@ -1,10 +1,11 @@
 #include "core/compact/compactor.h"
 
 #include <algorithm>
+#include <utility>
 
-#include "core/compact/pass_schedule.h"
 #include "core/compact/pass_state.h"
 #include "core/fiber/deadline.h"
+#include "core/produce/publish.h"
 #include "core/retention/companions.h"
 
 namespace mortar {
@@ -18,6 +19,8 @@ constexpr std::int64_t TICK_INTERVALS_MAX = 60;
 // A short delete.retention.ms or max.compaction.lag.ms must not keep a large partition in compaction all the time.
 constexpr std::int64_t REST_PER_PASS_TIME = 8;
 constexpr Duration REST_PER_KIB = microseconds(100);
+// A deadline ends the rest, unless it is too short to be kept.
+constexpr std::int64_t DEADLINE_PER_PASS_TIME_MIN = 2;
 // A backlog of this share of the compacted bytes ends the rest.
 constexpr std::uint64_t URGENT_BACKLOG_DIVISOR = 8;
 // A partition of at most so many steps need not wait for the end of another's pass.
@@ -38,7 +41,8 @@ Compactor::Compactor(CompactionParts parts, Group& fibers)
       fibers_(fibers),
       clocks_(parts_.env.clock),
       steps_(parts_, clocks_, std::bind_front(&Compactor::on_outcome, this)),
-      pace_(parts_, [this] { return take_debt(); }) {}
+      pace_(
+          parts_, [this] { return take_debt(); }, [this] { return find_topics_behind(); }) {}
 
 void Compactor::start() {
     is_active_ = true;
@@ -81,7 +85,7 @@ void Compactor::run(Fiber& fiber) {
         if (!was_behind_) pace_.on_caught_up();
         const Result<std::size_t> visited = run_round(fiber);
         if (!visited.ok()) break;
-        if (is_behind_) continue;
+        if (pace_.end_round() || is_behind_) continue;
         const Duration pause = pause_after(*visited);
         if (!env.scheduler.sleep_until(fiber, deadline_after(env.clock, pause)).ok()) break;
     }
@@ -154,6 +158,7 @@ Result<std::size_t> Compactor::visit_topic(Fiber& fiber, TopicId topic_id, bool 
 }
 
 Result<void> Compactor::visit(Fiber& fiber, PartitionKey key) {
+    MORTAR_TRY(date_backlog(fiber, key));
     const Topic& topic = *MORTAR_TRY(parts_.find_compacted(key.topic_id));
     const Partition& partition = *MORTAR_TRY(parts_.view.range_of(key)).partition;
     const Topic* companion = parts_.metadata.catalog().find_topic(topic.compaction.companion);
@@ -205,6 +210,38 @@ Result<void> Compactor::adopt_chunks(Fiber& fiber, PartitionKey key,
     return {};
 }
 
+// Arrivals are coarse, and miss the time before a record reached this process. The record's own timestamp has neither fault.
+// A wrong wall clock can only start a pass early, or leave the deadline to the arrivals.
+Result<void> Compactor::date_backlog(Fiber& fiber, PartitionKey key) {
+    const Topic& topic = *MORTAR_TRY(parts_.find_compacted(key.topic_id));
+    if (topics_.at(key.topic_id).max_lag_ms >= SETTING_MS_MAX) return {};
+    Partition& partition = *MORTAR_TRY(parts_.view.range_of(key)).partition;
+    const Sequence oldest = topic.log_trimmed_through(key.partition.value).next();
+    if (histories_[key].oldest == oldest || oldest > partition.readable_seq()) return {};
+    const MonoTime arrived_at = partition.arrivals().time_of(oldest).value_or(NEVER);
+    const Result<RecordBatch> read = partition.read(fiber, oldest, oldest, 1);
+    if (read.is(ErrorCode::CANCELLED)) return read.error();
+    if (!read.ok()) return {};  // the next visit tries again
+    const std::uint64_t now_unix_ms = parts_.env.clock.wall_unix_ms();
+    const std::uint64_t age_ms =
+        std::min(now_unix_ms - std::min(now_unix_ms, read->records.front().timestamp_unix_ms),
+                 SETTING_MS_MAX);
+    History& history = histories_[key];
+    history.oldest = oldest;
+    history.oldest_at = std::min(
+        arrived_at, parts_.env.clock.now() - milliseconds(static_cast<std::int64_t>(age_ms)));
+    return {};
+}
+
+CompactionBacklog Compactor::dated_backlog(const Topic& topic, const Partition& partition) const {
+    const auto history = histories_.find(partition.key());
+    const bool is_dated =
+        history != histories_.end() &&
+        history->second.oldest == topic.log_trimmed_through(partition.key().partition.value).next();
+    return backlog_of(parts_, topic, topics_.at(topic.topic_id), partition,
+                      is_dated ? history->second.oldest_at : NEVER);
+}
+
 std::optional<PassPlan> Compactor::plan_pass(const Topic& topic, const Partition& partition) {
     const PartitionKey key = partition.key();
     const PartitionCompaction& state = topic.compaction.of(key.partition.value);
@@ -212,15 +249,29 @@ std::optional<PassPlan> Compactor::plan_pass(const Topic& topic, const Partition
     if (state.is_pass_running()) return PassPlan{key, state, state.pass_end, state.expired_through};
     const CompactionSettings& settings = topics_.at(key.topic_id);
     const History& history = histories_[key];
-    const CompactionBacklog backlog = backlog_of(parts_, topic, settings, partition);
-    const Sequence expired =
-        expired_tombstones(state, clocks_.now_ms(topic), settings.delete_retention_ms);
-    const bool has_rested = parts_.env.clock.now() >= history.rested_at;
+    const CompactionBacklog backlog = dated_backlog(topic, partition);
+    const auto expired_for = [&](std::uint64_t ms) {
+        return expired_tombstones(state, clocks_.now_ms(topic), settings.delete_retention_ms + ms);
+    };
+    const Sequence expired = expired_for(0);
+    const bool is_expiry_at_deadline =
+        expired_for(deadline_age_ms(parts_.options, settings)) > Sequence(0);
+    const bool keeps_deadline = std::cmp_greater_equal(
+        settings.max_lag_ms, (history.pass_time * DEADLINE_PER_PASS_TIME_MIN).to_ms());
+    const bool has_rested = parts_.env.clock.now() >= history.rested_at ||
+                            (keeps_deadline && (backlog.is_at_deadline || is_expiry_at_deadline));
     const bool is_due = backlog.is_due && backlog.limit != history.reached_limit;
     const std::uint64_t dirty_bytes = is_due ? dirty_bytes_of(topic, partition, backlog.limit) : 0;
     const bool has_backlog =
         is_due && (has_rested || dirty_bytes >= state.pass_bytes / URGENT_BACKLOG_DIVISOR);
-    const bool has_expired = expired > Sequence(0) && has_rested;
+    // Until this leader has counted the tombstones, they may be all that the partition holds.
+    const std::uint64_t expired_bytes = history.counted_pass == state.pass
+                                            ? history.tombstones.bytes_between(Sequence(0), expired)
+                                            : state.pass_bytes;
+    const bool has_expired =
+        expired > Sequence(0) && has_rested &&
+        (is_expiry_at_deadline ||
+         are_tombstones_worth_a_pass(parts_.options, settings, expired_bytes, state.pass_bytes));
     if (!has_backlog && !has_expired) return std::nullopt;
     MORTAR_SOMETIMES(has_expired, "compaction: tombstones have expired");
     return PassPlan{key, state, std::max(backlog.limit, state.log_through), expired, dirty_bytes};
@@ -244,14 +295,20 @@ Result<void> Compactor::run_pass(Fiber& fiber, const PassPlan& plan) {
     const MonoTime now = parts_.env.clock.now();
     History& history = histories_[plan.source];
     history.rested_at = now + std::min((now - began) * REST_PER_PASS_TIME, REST_PER_KIB * read_kib);
+    history.pass_time = now - began;
     history.is_growing = false;
     if (MORTAR_TRY(outcome) == CompactionPass::Outcome::MAP_FILLED) {
         is_behind_ = true;
         history.rested_at = now;
     } else {
         history.reached_limit = plan.limit;
-        history.is_growing = plan.dirty_bytes > 0 &&
-                             pass->compacted_bytes() > plan.state.pass_bytes + plan.dirty_bytes / 2;
+    }
+    history.is_growing =
+        plan.dirty_bytes > 0 &&
+        pass->state().pass_bytes > plan.state.pass_bytes + pass->covered_bytes() / 2;
+    if (pass->state().pass != plan.state.pass) {
+        history.counted_pass = pass->state().pass;
+        history.tombstones = pass->tombstones();
     }
     return {};
 }
@@ -297,6 +354,26 @@ std::uint64_t Compactor::take_debt() {
     return debt_bytes;
 }
 
+// Slowing producers does not help a partition whose passes fail.
+std::set<TopicId> Compactor::find_topics_behind() const {
+    std::set<TopicId> behind;
+    std::uint64_t total_bytes = 0;
+    for (const auto& [key, history] : histories_) {
+        const Result<const Topic*> topic = parts_.find_compacted(key.topic_id);
+        const Partition* partition = parts_.partitions.find(key);
+        const auto settings = topics_.find(key.topic_id);
+        if (!topic.ok() || partition == nullptr || settings == topics_.end() ||
+            failures_.contains(key))
+            continue;
+        const std::uint64_t bytes =
+            excess_backlog_bytes(parts_, **topic, settings->second, *partition, history.is_growing);
+        if (bytes > 0) behind.insert(key.topic_id);
+        total_bytes += bytes;
+    }
+    if (total_bytes <= parts_.options.excess_bytes_max) behind.clear();
+    return behind;
+}
+
 PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {
     const Topic* topic = parts_.metadata.catalog().find_topic(key.topic_id);
     const Partition* partition = parts_.partitions.find(key);
@@ -308,15 +385,15 @@ PartitionCompactionStatus Compactor::status_of(PartitionKey key) const {
     const auto failure = failures_.find(key);
     if (failure != failures_.end() && failure->second.count == REPORTED_FAILURE_COUNT)
         status.error = failure->second.reason;
-    const auto settings = topics_.find(key.topic_id);
-    if (status.error.empty() && steps_.waits_for_backup() && settings != topics_.end() &&
-        (steps_.has_step(key) || backlog_of(parts_, *topic, settings->second, *partition).is_due))
+    if (status.error.empty() && steps_.waits_for_backup() && topics_.contains(key.topic_id) &&
+        (steps_.has_step(key) || dated_backlog(*topic, *partition).is_due))
         status.error = "compaction is paused until the running backup ends";
     return status;
 }
 
 CompactionStats Compactor::stats() const {
     CompactionStats stats = parts_.stats;
+    stats.delayed_count = parts_.publisher.throttle().delayed_count();
     for (const auto& [key, failure] : failures_)
         stats.failing_partition_count += failure.count == REPORTED_FAILURE_COUNT ? 1 : 0;
     return stats;

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "core/compact/compaction_pass.h"
+#include "core/compact/pass_schedule.h"
 #include "core/fiber/group.h"
 
 namespace mortar {
@@ -26,9 +27,14 @@ class Compactor final : public CompactionStatus {
   private:
     struct History {
         Sequence reached_limit;   // of the last pass; the rest up to it is part of a record
-        MonoTime rested_at;       // until then, only a large backlog starts a pass
+        MonoTime rested_at;       // until then, only a large backlog or a deadline starts a pass
         bool is_growing = false;  // the last pass added most of its backlog to the live data
         std::optional<std::uint64_t> arrived_bytes;  // at the last take_debt
+        Duration pass_time;                          // of the last pass
+        Sequence oldest;  // the first record of the backlog, when it was dated
+        MonoTime oldest_at = NEVER;
+        std::uint64_t counted_pass = 0;  // the last one that this leader ran from start to end
+        RecordTally tombstones;          // that it kept
     };
     struct Failure {
         int count = 0;  // in a row
@@ -46,11 +52,14 @@ class Compactor final : public CompactionStatus {
     Result<std::size_t> visit_topic(Fiber& fiber, TopicId topic_id, bool ticks);
     Result<void> visit(Fiber& fiber, PartitionKey key);
     Result<void> adopt_chunks(Fiber& fiber, PartitionKey key, const PartitionCompaction& before);
+    Result<void> date_backlog(Fiber& fiber, PartitionKey key);
+    CompactionBacklog dated_backlog(const Topic& topic, const Partition& partition) const;
     std::optional<PassPlan> plan_pass(const Topic& topic, const Partition& partition);
     Result<void> run_pass(Fiber& fiber, const PassPlan& plan);
     void on_outcome(PartitionKey key, const Result<void>& outcome);
     void forget(TopicId topic_id);
     std::uint64_t take_debt();
+    std::set<TopicId> find_topics_behind() const;
 
     CompactionParts parts_;
     Group& fibers_;

@@ -107,6 +107,7 @@ void Publisher::append_alone(Partition& partition, const PublishRequest& request
     if (!appended.ok()) return completion.complete(appended.error());
     const std::uint32_t bytes = request.plain_bytes(extensions);
     appender_.pace(bytes);
+    throttle_.on_appended(partition.key().topic_id, bytes);
     const MonoTime now = env_.clock.recent();
     backlog_pace_.on_published(now, bytes);
     wait_for_commit(partition, {std::move(completion), appended->sequence, now, NEVER, bytes});
@@ -118,6 +119,7 @@ void Publisher::end_term() {
                                  "this node leads no more: the outcome is unknown, find the "
                                  "leader and send the same PUB again"));
     has_ended_ = true;
+    throttle_.release();
     turns_.on_room();
 }
 

@@ -26,6 +26,7 @@
 #include "core/produce/commit_waiters.h"
 #include "core/produce/open_batches.h"
 #include "core/produce/pace.h"
+#include "core/produce/topic_throttle.h"
 
 namespace mortar {
 
@@ -66,6 +67,8 @@ class Publisher : public PartitionObserver {
     void end_term();
     bool has_pending() const { return waiters_.count() > 0; }
     BacklogPace& backlog_pace() { return backlog_pace_; }
+    // A connection waits for it before it takes its turn.
+    TopicThrottle& throttle() { return throttle_; }
     const Admission& admission() const { return admission_; }
     void set_followers_full(bool are_full) { admission_.set_followers_full(are_full); }
     // From append to commit, of the oldest message of each commit.
@@ -115,6 +118,7 @@ class Publisher : public PartitionObserver {
     NativeBatchWriter batch_writer_;
     bool is_batching_ = false;
     AppendQueue turns_;
+    TopicThrottle throttle_{env_.clock};
     MonoTime progress_at_;  // the last commit, or the first append after a pause
     MonoTime lease_missing_since_ = NEVER;
     bool is_stalled_ = false;  // a partition has stalled, and none has committed since

@@ -59,6 +59,7 @@ Result<Appended> Publisher::append(Partition& partition, const BatchRequest& bat
     MORTAR_TRY(appender_.check(partition));
     const Appended appended = MORTAR_TRY(appender_.append(partition, batch, verdict.first_seq));
     appender_.pace(appended.bytes);
+    throttle_.on_appended(partition.key().topic_id, appended.bytes);
     return appended;
 }
 

@@ -22,6 +22,7 @@ void Publisher::add_to_batch(OpenBatch& batch, const PublishRequest& request, By
     const std::size_t added_bytes =
         open_.add(batch, request, std::move(extensions), std::move(completion));
     appender_.pace(added_bytes);
+    throttle_.on_appended(request.topic_id, added_bytes);
 }
 
 void Publisher::seal(OpenBatch& batch) {

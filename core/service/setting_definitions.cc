@@ -45,7 +45,7 @@ constexpr auto SETTING_DEFINITIONS = std::to_array<SettingDefinition>({
     {"local.retention.bytes", SettingType::LONG, "-2", -2},
     {"local.retention.ms", SettingType::LONG, "-2", -2},
     enforced({SETTING_MAX_COMPACTION_LAG_MS, SettingType::LONG, LARGEST_LONG, 1},
-             "The age of an uncompacted record at which compaction starts in any case."),
+             "The age of an uncompacted record by which compaction starts in any case."),
     enforced({SETTING_DECOMPRESSED_BYTES, SettingType::INT, "2147483639", 1, 2147483639},
              "The largest record in a compressed batch."),
     enforced({SETTING_BATCH_BYTES, SettingType::INT},

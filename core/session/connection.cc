@@ -19,6 +19,8 @@ namespace {
 
 // PUBs that share records cost little each, and a yield between them would give each part a sync of its own.
 constexpr int FRAMES_A_TURN_OF_PUBS = 512;
+// With the wait for its turn, still less than the silence after which a group member is expelled.
+constexpr Duration THROTTLED_PUB_WAIT_MAX = seconds(1);
 
 }  // namespace
 
@@ -150,6 +152,11 @@ bool Connection::is_held_by_pace() const {
     return has_published_ && context_.gate.pace().held_until() > MonoTime{};
 }
 
+bool Connection::is_throttled(Publisher& publisher, const wire::FrameView& pub) const {
+    const TopicThrottle& throttle = publisher.throttle();
+    return throttle.is_holding() && throttle.holds(dispatch_.topic_of_pub(pub.payload));
+}
+
 // Only PUBs that have arrived already are taken together, so none waits for another.
 bool Connection::try_handle_pubs(Fiber& fiber, ByteSpan first, wire::FrameReader& frames) {
     if (!frames.has_complete_frame() || fiber.is_cancelled()) return false;
@@ -166,6 +173,7 @@ std::optional<ByteSpan> Connection::take_next_pub(wire::FrameReader& frames, Pub
     if (has_too_many_unanswered() || is_outbox_full() || is_held_by_pace()) return std::nullopt;
     const std::optional<wire::FrameView> frame = frames.buffered_frame();
     if (!frame || Op{frame->op} != Op::PUB) return std::nullopt;
+    if (is_throttled(publisher, *frame)) return std::nullopt;
     if (!publisher.try_take_turn(record_bytes(0, frame->payload.size()))) return std::nullopt;
     frames.skip_buffered();
     ++frames_this_turn_;
@@ -176,7 +184,14 @@ std::optional<ByteSpan> Connection::take_next_pub(wire::FrameReader& frames, Pub
 Result<void> Connection::wait_for_turn(Fiber& fiber, const wire::FrameView& frame) {
     const std::shared_ptr<Serving> serving = context_.gate.serving();
     const std::size_t bytes = record_bytes(0, frame.payload.size());
-    if (serving == nullptr || serving->publisher.try_take_turn(bytes)) return {};
+    if (serving == nullptr) return {};
+    if (is_throttled(serving->publisher, frame)) {
+        dispatch_.end_waiting_pulls();
+        MORTAR_TRY(serving->publisher.throttle().wait(
+            fiber, dispatch_.topic_of_pub(frame.payload),
+            deadline_after(context_.env.clock, THROTTLED_PUB_WAIT_MAX)));
+    }
+    if (serving->publisher.try_take_turn(bytes)) return {};
     dispatch_.end_waiting_pulls();
     return serving->publisher.wait_for_turn(fiber, bytes);
 }

@@ -47,6 +47,7 @@ class Connection {
     bool has_too_many_unanswered() const;
     bool is_outbox_full() const;
     bool is_held_by_pace() const;
+    bool is_throttled(Publisher& publisher, const wire::FrameView& pub) const;
     bool try_handle_pubs(Fiber& fiber, ByteSpan first, wire::FrameReader& frames);
     std::optional<ByteSpan> take_next_pub(wire::FrameReader& frames, Publisher& publisher);
     Result<void> wait_for_turn(Fiber& fiber, const wire::FrameView& frame);

@@ -249,6 +249,11 @@ bool Dispatch::try_handle_pubs(const NoSuspension& proof, ByteSpan first, const 
     return true;
 }
 
+TopicId Dispatch::topic_of_pub(ByteSpan payload) const {
+    const Result<wire::Pub> pub = wire::decode_pub_of(version_, payload, topic_ids_);
+    return pub.ok() ? pub->topic_id : TopicId(0);
+}
+
 // The subscriptions of a session end with the office that they were made in.
 std::shared_ptr<Serving> Dispatch::enter() {
     std::shared_ptr<Serving> serving = context_.gate.serving();

@@ -58,6 +58,8 @@ class Dispatch {
     // Handles a PUB and those behind it without suspending, so that they can share records. False, and nothing is handled, if the
     // first has to wait or the node takes no PUBs.
     bool try_handle_pubs(const NoSuspension& proof, ByteSpan first, const NextPub& next);
+    // Of a PUB's payload; 0 if that is malformed.
+    TopicId topic_of_pub(ByteSpan payload) const;
     // The session is closed: what has not started by now never does, and nobody waits for it.
     void close();
     // Waiting PULLs end, so that what is behind them can leave.

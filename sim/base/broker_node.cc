@@ -49,6 +49,7 @@ CompactionOptions compaction_options(const Params& params) {
     options.chunk_bytes = std::max<std::uint64_t>(options.chunk_bytes, 64);
     options.step_bytes = (params["interruptions"] == 2 ? 1 : CHUNKS_PER_STEP) * options.chunk_bytes;
     options.dirty_bytes_min = 1'024;
+    options.excess_bytes_max = 16'384;
     options.grace = options.interval = RETENTION_EVERY;
     return options;
 }

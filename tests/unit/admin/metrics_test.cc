@@ -242,6 +242,8 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_compaction_key_map_bytes gauge
 # HELP mortarmq_transaction_age_seconds Age of the oldest transaction that holds a partition back.
 # TYPE mortarmq_transaction_age_seconds gauge
+# HELP mortarmq_compaction_delayed_writes_total Messages and batches that this leader has delayed because compaction was behind.
+# TYPE mortarmq_compaction_delayed_writes_total counter
 )");
 }
 

@@ -9,6 +9,9 @@ namespace mortar::kafka {
 namespace {
 
 constexpr Duration PRODUCE_TIMEOUT_MAX = seconds(600);
+// A client sends up to five requests ahead, and their timeouts run while this one waits for compaction.
+constexpr Duration THROTTLED_WAIT_MAX = seconds(4);
+constexpr std::int64_t TIMEOUT_PER_THROTTLED_WAIT = 8;
 // About what a topic or a partition takes in the response, without its text.
 constexpr std::size_t PRODUCE_RESULT_BYTES = 36;
 
@@ -159,6 +162,9 @@ class Produce {
     }
 
     Status append(PartitionKey key, ByteSpan sent, std::unique_ptr<PendingBatch>& pending) {
+        const Duration patience =
+            std::min(THROTTLED_WAIT_MAX, timeout_ / TIMEOUT_PER_THROTTLED_WAIT);
+        (void)publisher_->throttle().wait(call_.fiber, key.topic_id, began_at_ + patience);
         // A partial response comes early, because franz-go closes a connection on which it cannot write for as long as the timeout.
         // Without idempotence, that would reorder batches.
         const bool responds_early = has_published_ && pending->failed != nullptr;

@@ -397,6 +397,7 @@ void Broker::build_replica() {
     office.partition_default_count = config.partition_default_count;
     if (supported_features().retention) {
         office.retention_interval = options_.retention_interval;
+        office.idle_group_hold = seconds(std::int64_t{60} * config.idle_group_hold_minutes);
         office.convert_directory =
             std::bind_front(&FormatConverter::convert, parts.converter.get());
         office.format_max = format_max();

@@ -93,6 +93,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Age of the oldest transaction that holds a partition back."},
     {"mortarmq_compaction_delayed_writes_total", "counter",
      "Messages and batches that this leader has delayed because compaction was behind."},
+    {"mortarmq_group_held_messages", "gauge",
+     "Messages that a group has kept from retention for long. mortarmq groups delete frees them."},
+    {"mortarmq_kafka_group_records_expired_total", "counter",
+     "Records that were removed before a Kafka group had committed them."},
 }};
 
 namespace {
@@ -203,6 +207,10 @@ void add_node(Samples& samples, const NodeStatus& node) {
         samples.add(Metric::COMPACTION_MEMORY, "", node.compaction->key_map_bytes);
         samples.add(Metric::COMPACTION_DELAYED, "", node.compaction->delayed_count);
     }
+    for (const HoldingGroup& holding : node.holding_groups)
+        samples.add(Metric::HELD,
+                    label("topic", holding.topic) + "," + label("group", holding.group),
+                    holding.message_count);
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);
@@ -255,6 +263,7 @@ void add_kafka_group(Samples& samples, const GroupReport& group) {
         if (const auto lag = topic.lag.sum()) samples.add(Metric::KAFKA_TOTAL_LAG, labels, *lag);
         if (const auto sum = topic.lag.offset_sum())
             samples.add(Metric::KAFKA_OFFSETS, labels, *sum);
+        samples.add(Metric::KAFKA_EXPIRED, labels, topic.expired_count);
     }
 }
 

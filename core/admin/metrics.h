@@ -74,8 +74,10 @@ enum class Metric : std::uint8_t {
     COMPACTION_MEMORY,
     TRANSACTION_AGE,
     COMPACTION_DELAYED,
+    HELD,
+    KAFKA_EXPIRED,
 };
-inline constexpr std::size_t METRIC_COUNT = 49;
+inline constexpr std::size_t METRIC_COUNT = 51;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -67,6 +67,19 @@ void write_unavailable_groups(JsonWriter& writer, const NodeStatus& node) {
     writer.end_array();
 }
 
+void write_holding_groups(JsonWriter& writer, const NodeStatus& node, Names names) {
+    if (node.holding_groups.empty()) return;
+    writer.key("holding_group_count").number(node.holding_groups.size());
+    if (names == Names::HIDDEN) return;
+    writer.key("holding_groups").begin_array();
+    for (const HoldingGroup& holding : node.holding_groups) {
+        writer.begin_object().key("topic").string(holding.topic).key("group").string(holding.group);
+        writer.key("messages").number(holding.message_count);
+        writer.key("command").string(holding.command).end_object();
+    }
+    writer.end_array();
+}
+
 // --- healthz
 
 HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Names names) {
@@ -99,6 +112,7 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
     }
     if (names == Names::SHOWN) write_quarantined_partitions(writer, node);
     if (names == Names::SHOWN) write_unavailable_groups(writer, node);
+    write_holding_groups(writer, node, names);
     writer.end_object();
     const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
     answer.status = serves || is_live_probe ? HTTP_OK : HTTP_UNAVAILABLE;

@@ -25,6 +25,7 @@
 #include "core/env/stage_histogram.h"
 #include "core/http/http_server.h"
 #include "core/node/run_marker.h"
+#include "core/retention/holding_group.h"
 
 namespace mortar {
 
@@ -121,6 +122,7 @@ struct NodeStatus {
     };
     std::vector<Stage> stages;
     std::optional<CompactionStats> compaction;  // of a leader
+    std::vector<HoldingGroup> holding_groups;   // of a leader
 };
 
 struct PartitionStatus {

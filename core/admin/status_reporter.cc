@@ -64,6 +64,7 @@ NodeStatus StatusReporter::node_status() const {
     if (sources_.office != nullptr) {
         status.producers_held_to = sources_.office->pace().held_to();
         status.is_disk_full = sources_.office->is_disk_full();
+        status.holding_groups = sources_.office->holding_groups();
         if (const CompactionStatus* compaction = sources_.office->compaction())
             status.compaction = compaction->stats();
     }

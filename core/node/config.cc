@@ -576,6 +576,11 @@ constexpr Key KEYS[] = {
     number_key<&Config::group_members_max>(
         "group_members_max", "members of one group, 1..1024; storage format 1 allows 10 at most",
         "1..1024", 1, 1024),
+    number_key<&Config::idle_group_hold_minutes>(
+        "idle_group_hold_minutes",
+        "a native group without members holds messages against retention for this time, "
+        "1..5256000, or 0 for ever",
+        "0..5256000", 0, 5'256'000),
     number_key<&Config::memory_max_bytes>(
         "memory_max_bytes", "memory for receiving, storing and delivering messages, 512 MiB..1 TiB",
         "536870912..1099511627776", MEMORY_BYTES_MIN, MEMORY_BYTES_MAX),

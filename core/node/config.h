@@ -48,6 +48,7 @@ struct Config {
     std::uint32_t poll_max_wait_ms = 5'000;
     std::uint32_t credit_initial_count = 256;
     std::uint32_t group_members_max = 1'024;
+    std::uint32_t idle_group_hold_minutes = 0;  // 0 = for ever
     std::uint64_t memory_max_bytes = 2'147'483'648;
     std::uint64_t compaction_memory_bytes = 0;
     std::uint32_t metadata_snapshot_records = 8'192;

@@ -77,7 +77,8 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         const Sequence trimmed = topic.retention.trimmed_through(i);
         Bound by_groups;
         for (const ConsumerGroup* group : groups) {
-            const Sequence dropped = goal.expires_for(*group, topic) ? goal.through[i] : trimmed;
+            const Sequence dropped =
+                goal.expires_for(*group, topic) ? goal.expiry_of(*group, i) : trimmed;
             by_groups.lower_to(released_by(*group, i, std::max(trimmed, dropped)));
         }
         const KafkaGroups::Progress& of_kafka = kafka.empty() ? no_kafka_group : kafka[i];
@@ -114,6 +115,59 @@ RetentionHolds::Decision RetentionHolds::decide(const Topic& topic,
         MORTAR_ASSERT(decision.through[i] <= needed_after);  // T1
     }
     return decision;
+}
+
+std::map<std::string, RetentionHolds::Holder> RetentionHolds::holders(
+    const Topic& topic, const RetentionGoal& goal) const {
+    const std::vector<KafkaGroups::Progress> kafka = kafka_progress(topic, goal);
+    const Positions wanted = unheld(topic, goal, kafka);
+    const auto add = [&](Holder& holder, std::size_t partition, Sequence released) {
+        holder.position += released.value;
+        const Sequence kept_after = std::max(released, topic.retention.trimmed_through(partition));
+        if (kept_after >= wanted[partition]) return;
+        holder.message_count += sequence_distance(kept_after, wanted[partition]);
+        holder.exceeds_limit = holder.exceeds_limit || kept_after < goal.through[partition];
+    };
+    std::map<std::string, Holder> found;
+    for (const ConsumerGroup* group : groups_of(topic.topic_id)) {
+        Holder& holder = found[group->name];
+        for (std::size_t i = 0; i < wanted.size(); ++i) {
+            const Sequence expired =
+                goal.expires_for(*group, topic) ? goal.expiry_of(*group, i) : Sequence(0);
+            add(holder, i,
+                released_by(*group, i, std::max(topic.retention.trimmed_through(i), expired))
+                    .through);
+        }
+    }
+    for (std::size_t i = 0; i < std::min(kafka.size(), wanted.size()); ++i) {
+        if (!kafka[i].slowest_group.ends_with(KAFKA_GROUP_SUFFIX)) continue;
+        Holder& holder = found[kafka[i].slowest_group];
+        add(holder, i, kafka[i].released);
+        holder.exceeds_limit = false;  // the limits do not wait for it
+    }
+    std::erase_if(found, [](const auto& each) { return each.second.message_count == 0; });
+    return found;
+}
+
+Positions RetentionHolds::unheld(const Topic& topic, const RetentionGoal& goal) const {
+    return unheld(topic, goal, kafka_progress(topic, goal));
+}
+
+Positions RetentionHolds::unheld(const Topic& topic, const RetentionGoal& goal,
+                                 const std::vector<KafkaGroups::Progress>& kafka) const {
+    const Groups groups = groups_of(topic.topic_id);
+    Positions wanted = goal.through;
+    for (std::size_t i = 0; i < wanted.size(); ++i) {
+        if (goal.when_settled) {
+            wanted[i] = std::max(
+                wanted[i],
+                settled_by_any(topic, groups, i,
+                               kafka.empty() ? std::vector<SettledRange>() : kafka[i].settled));
+        }
+        wanted[i] =
+            std::min(wanted[i], before_transactions({topic.topic_id, held_partition(i)}, goal));
+    }
+    return wanted;
 }
 
 Sequence RetentionHolds::before_transactions(PartitionKey key, const RetentionGoal& goal) const {

@@ -6,6 +6,7 @@
 // Suspends: wait_for_kafka_groups.
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <span>
 #include <vector>
@@ -24,13 +25,23 @@ struct RetentionGoal {
         through;  // what a limit or a purge names; it lacks the partitions that were added since
     bool drops_unsettled = false;
     bool when_settled = false;
-    bool spares_kafka_groups = false;  // they hold messages against `through`
-    bool passes_transactions = false;  // otherwise it stops at the stable position
+    bool spares_kafka_groups = false;       // they hold messages against `through`
+    bool passes_transactions = false;       // otherwise it stops at the stable position
+    std::vector<GroupId> idle_groups = {};  // ascending; they have lost their hold
+    Positions idle_through = {};  // their messages expire up to here; as long as `through`
 
+    // A member may have joined since the goal was set.
+    bool is_idle(const ConsumerGroup& group) const {
+        return group.members.empty() && std::ranges::binary_search(idle_groups, group.group_id);
+    }
     // The group of `dlq replay` has the name of its dead-letter topic. It only records what was replayed, so it holds nothing
     // against a limit or a purge.
     bool expires_for(const ConsumerGroup& group, const Topic& topic) const {
-        return drops_unsettled || (topic.is_twin() && group.name == topic.name);
+        return drops_unsettled || is_idle(group) || (topic.is_twin() && group.name == topic.name);
+    }
+    // The last message that expires for such a group.
+    Sequence expiry_of(const ConsumerGroup& group, std::size_t partition) const {
+        return (is_idle(group) ? idle_through : through)[partition];
     }
 };
 
@@ -39,6 +50,12 @@ class RetentionHolds {
     struct Decision {
         Positions through;
         RetentionHold hold;
+    };
+    // A group that keeps messages which the goal would otherwise remove.
+    struct Holder {
+        std::uint64_t message_count = 0;
+        std::uint64_t position = 0;  // changes when the group makes progress
+        bool exceeds_limit = false;  // otherwise it only holds what other groups have settled
     };
 
     // A reader holds its position for reader_hold after each request, and at most twice as long.
@@ -65,6 +82,10 @@ class RetentionHolds {
     void forget(TopicId topic_id) { readers_.erase(topic_id); }
 
     Decision decide(const Topic& topic, const RetentionGoal& goal) const;
+    // By name. Of the Kafka groups, it knows only the slowest in each partition.
+    std::map<std::string, Holder> holders(const Topic& topic, const RetentionGoal& goal) const;
+    // What the goal would remove if no group held messages.
+    Positions unheld(const Topic& topic, const RetentionGoal& goal) const;
     // The last sequence before the oldest open transaction that the goal must respect; the highest of all if there is none.
     Sequence before_transactions(PartitionKey key, const RetentionGoal& goal) const;
     // Every message up to here is removed, or some group has settled it.
@@ -96,6 +117,8 @@ class RetentionHolds {
     }
     std::vector<KafkaGroups::Progress> kafka_progress(const Topic& topic,
                                                       const RetentionGoal& goal) const;
+    Positions unheld(const Topic& topic, const RetentionGoal& goal,
+                     const std::vector<KafkaGroups::Progress>& kafka) const;
     Bound released_by(const ConsumerGroup& group, std::size_t partition,
                       Sequence parked_after) const;
     Bound letters_released_by(const ConsumerGroup& group, std::size_t partition) const;

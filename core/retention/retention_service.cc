@@ -30,7 +30,8 @@ Error leads_no_more() {
 }  // namespace
 
 RetentionService::RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions,
-                                   GroupStore& store, BackupSource& backups, Duration interval)
+                                   GroupStore& store, BackupSource& backups, Duration interval,
+                                   Duration idle_hold_time)
     : env_(env),
       metadata_(metadata),
       partitions_(partitions),
@@ -40,6 +41,8 @@ RetentionService::RetentionService(Env& env, MetadataLog& metadata, PartitionTab
       companions_(partitions),
       limits_(env.clock, metadata, partitions, companions_),
       holds_(env.clock, metadata, partitions, store, backups, interval * READER_HOLD_INTERVALS),
+      watch_(env, holds_),
+      idle_(env.clock, idle_hold_time),
       agenda_(LEADER_PATROL_COUNT) {}
 
 void RetentionService::start(Group& fibers) {
@@ -116,6 +119,7 @@ Result<void> RetentionService::enforce(Fiber& fiber, std::span<const TopicId> to
         Positions through = MORTAR_TRY(limits_.beyond_limits(fiber, topic));
         plans.push_back(
             {topic_id, {std::move(through), policy.drops_unsettled, policy.when_settled}, policy});
+        release_idle_groups(plans.back());
         env_.scheduler.yield_if_due(fiber);
     }
     MORTAR_TRY(carry_out(fiber, plans));
@@ -139,6 +143,16 @@ Result<std::optional<RetentionService::Plan>> RetentionService::visit_companion(
     return std::optional<Plan>();
 }
 
+void RetentionService::release_idle_groups(Plan& plan) {
+    const Topic* topic = topic_of(plan);
+    if (topic == nullptr) return;
+    IdleGroups::Found idle = idle_.find(metadata_.catalog(), plan.topic_id);
+    if (idle.next_at != NEVER) agenda_.add(plan.topic_id, idle.next_at);
+    if (idle.groups.empty()) return;
+    plan.goal.idle_through = holds_.unheld(*topic, plan.goal);
+    plan.goal.idle_groups = std::move(idle.groups);
+}
+
 void RetentionService::after_visit(const Plan& plan) {
     using Kind = RetentionHold::Kind;
     const Topic* topic = topic_of(plan);
@@ -146,6 +160,12 @@ void RetentionService::after_visit(const Plan& plan) {
     if (const MonoTime due = limits_.next_due(*topic); due != NEVER)
         agenda_.add(plan.topic_id, due);
     const RetentionHold hold = holds_.decide(*topic, plan.goal).hold;
+    if (plan.goal.when_settled || (plan.policy && hold.kind != Kind::NONE)) {
+        if (const MonoTime due = watch_.check(*topic, plan.goal); due != NEVER)
+            agenda_.add(plan.topic_id, due);
+    } else {
+        watch_.forget(plan.topic_id);
+    }
     held_.erase(plan.topic_id);
     if (hold.kind == Kind::NONE) return;
     MORTAR_SOMETIMES(hold.kind == Kind::UNSETTLED,
@@ -162,6 +182,8 @@ void RetentionService::forget(TopicId topic_id) {
     held_.erase(topic_id);
     limits_.forget(topic_id);
     holds_.forget(topic_id);
+    watch_.forget(topic_id);
+    idle_.forget(topic_id);
 }
 
 RetentionHold RetentionService::hold_of(TopicId topic_id) const {
@@ -320,7 +342,7 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
         const auto count = static_cast<std::uint16_t>(plan.goal.through.size());
         for (std::uint16_t i = 0; i < count; ++i) {
             const Sequence through =
-                std::min(plan.goal.through[i],
+                std::min(plan.goal.expiry_of(group, i),
                          holds_.before_transactions({plan.topic_id, PartitionIndex(i)}, plan.goal));
             mark = std::max(mark, progress->partition(PartitionIndex(i))
                                       .expire_through(through, metadata_.catalog().features()));

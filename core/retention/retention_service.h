@@ -12,6 +12,8 @@
 #include <span>
 #include <vector>
 
+#include "core/retention/hold_watch.h"
+#include "core/retention/idle_groups.h"
 #include "core/retention/retention_holds.h"
 #include "core/retention/retention_limits.h"
 #include "core/retention/topic_agenda.h"
@@ -30,8 +32,9 @@ enum class PurgeKind : std::uint8_t { NATIVE, DELETE_RECORDS };
 class RetentionService {
   public:
     // interval: between two looks at the policies. 0: they are not enforced.
+    // idle_hold_time: for which a native group without members holds messages against a policy. 0: for ever.
     RetentionService(Env& env, MetadataLog& metadata, PartitionTable& partitions, GroupStore& store,
-                     BackupSource& backups, Duration interval);
+                     BackupSource& backups, Duration interval, Duration idle_hold_time);
 
     // Once the ledger is loaded. Its fiber ends when it is stopped or cancelled.
     void start(Group& fibers);
@@ -53,6 +56,9 @@ class RetentionService {
     void on_reader(TopicId topic_id, std::span<const ReadPosition> positions);
     // What keeps messages that the topic's policy would remove, as of its last visit.
     RetentionHold hold_of(TopicId topic_id) const;
+    std::vector<HoldingGroup> holding_groups() const {
+        return watch_.reported(metadata_.catalog());
+    }
 
   private:
     struct Plan {
@@ -73,6 +79,7 @@ class RetentionService {
     Result<void> enforce(Fiber& fiber, std::span<const TopicId> topics);
     // Nothing if the companion has outlived its source, and is deleted.
     Result<std::optional<Plan>> visit_companion(Fiber& fiber, const Topic& companion);
+    void release_idle_groups(Plan& plan);
     void after_visit(const Plan& plan);
     void forget(TopicId topic_id);
     // Null if the topic is gone, or has another policy.
@@ -96,6 +103,8 @@ class RetentionService {
     CompanionRetention companions_;
     RetentionLimits limits_;
     RetentionHolds holds_;
+    HoldWatch watch_;
+    IdleGroups idle_;
     TopicAgenda agenda_;
     bool is_stopped_ = false;
     std::map<TopicId, RetentionHold> held_;

@@ -43,6 +43,7 @@ struct TopicReport {
     std::string name;
     LagTotals lag = {};
     std::vector<PartitionReport> partitions = {};  // those with an offset or a member
+    std::uint64_t expired_count = 0;  // removed before a Kafka group had committed them
 };
 
 struct MemberReport {

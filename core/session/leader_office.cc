@@ -120,7 +120,8 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
                                                   publisher_->admission(), std::move(appending),
                                                   std::move(delivery));
     retention_ = std::make_unique<RetentionService>(
-        env_, metadata_, partitions_, delivery_->store(), *backups_, options_.retention_interval);
+        env_, metadata_, partitions_, delivery_->store(), *backups_, options_.retention_interval,
+        options_.idle_group_hold);
 }
 
 void LeaderOffice::build_handlers() {
@@ -284,6 +285,10 @@ const CompactionStatus* LeaderOffice::compaction() const {
 
 RetentionHold LeaderOffice::retention_hold(TopicId topic_id) const {
     return retention_ == nullptr ? RetentionHold{} : retention_->hold_of(topic_id);
+}
+
+std::vector<HoldingGroup> LeaderOffice::holding_groups() const {
+    return door_ == nullptr ? std::vector<HoldingGroup>() : retention_->holding_groups();
 }
 
 bool LeaderOffice::is_disk_full() const {

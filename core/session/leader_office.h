@@ -16,6 +16,7 @@
 #include "core/partition/kafka_evidence.h"
 #include "core/partition/topic_keeper.h"
 #include "core/replica/node.h"
+#include "core/retention/holding_group.h"
 #include "core/session/gate.h"
 
 namespace mortar {
@@ -28,6 +29,7 @@ class LeaderOffice final : public Office, public Gate {
     struct Options {
         DeliveryOptions delivery;          // take_office adds what is of the term
         Duration retention_interval = {};  // 0: policies are not enforced
+        Duration idle_group_hold = {};     // 0: a group holds messages for ever
         std::uint16_t partition_default_count = 0;
         // Converts this node's data directory to a format. Null: the node stands for an older release.
         std::function<Result<void>(Fiber&, std::uint16_t format)> convert_directory = nullptr;
@@ -62,6 +64,7 @@ class LeaderOffice final : public Office, public Gate {
     const Delivery* delivery() const;
     const CompactionStatus* compaction() const;
     RetentionHold retention_hold(TopicId topic_id) const;
+    std::vector<HoldingGroup> holding_groups() const;
     bool is_disk_full() const;
     PartitionProgress progress_of(const Topic& topic, const Partition& partition) const;
 

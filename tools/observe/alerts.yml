@@ -148,6 +148,23 @@ groups:
         annotations:
           summary: "Topics exceed their size limit on {{ $labels.instance }}. Its log names them as size_limit_exceeded."
 
+      - alert: MortarmqGroupHoldsTopic
+        expr: max by (job, topic, group) (mortarmq_group_held_messages) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} keeps retention from freeing {{ $labels.topic }}. Let it catch up, or delete it with mortarmq groups delete."
+
+      - alert: MortarmqKafkaRecordsExpiring
+        expr: >
+          max by (job, topic, group) (mortarmq_kafka_group_records_expired_total)
+          > min by (job, topic, group) (min_over_time(mortarmq_kafka_group_records_expired_total[10m]))
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records of {{ $labels.topic }} were removed before Kafka group {{ $labels.group }} committed them."
+
       - alert: MortarmqPartitionsOffline
         expr: mortarmq_partitions_offline > 0
         for: 1m

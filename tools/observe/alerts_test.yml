@@ -351,6 +351,36 @@ tests:
               summary: "Topics exceed their size limit on n1. Its log names them as size_limit_exceeded."
       - {eval_time: 13m, alertname: MortarmqTopicsOverLimit, exp_alerts: []}
 
+  - name: a group holds a topic for twenty minutes
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_group_held_messages{job="mortarmq", instance="n1", topic="orders", group="test"}'
+        values: '5+5x20 stale'
+    alert_rule_test:
+      - {eval_time: 10m, alertname: MortarmqGroupHoldsTopic, exp_alerts: []}
+      - eval_time: 18m
+        alertname: MortarmqGroupHoldsTopic
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, topic: orders, group: test}
+            exp_annotations:
+              summary: "Group test keeps retention from freeing orders. Let it catch up, or delete it with mortarmq groups delete."
+      - {eval_time: 23m, alertname: MortarmqGroupHoldsTopic, exp_alerts: []}
+
+  - name: a Kafka group loses records once
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_kafka_group_records_expired_total{job="mortarmq", instance="n1", topic="orders", group="billing"}'
+        values: '0x4 40x20'
+    alert_rule_test:
+      - {eval_time: 3m, alertname: MortarmqKafkaRecordsExpiring, exp_alerts: []}
+      - eval_time: 7m
+        alertname: MortarmqKafkaRecordsExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, topic: orders, group: billing}
+            exp_annotations:
+              summary: "Records of orders were removed before Kafka group billing committed them."
+      - {eval_time: 20m, alertname: MortarmqKafkaRecordsExpiring, exp_alerts: []}
+
   - name: partitions offline for ten minutes
     interval: 1m
     input_series:

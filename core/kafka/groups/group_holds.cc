@@ -6,6 +6,12 @@
 
 namespace mortar::kafka {
 
+std::uint64_t removed_from(const Topic& topic, PartitionIndex partition, std::uint64_t offset) {
+    if (partition.value >= topic.partition_count) return 0;
+    const std::uint64_t start = topic.retention.trimmed_through(partition.value).value;
+    return start - std::min(start, offset);
+}
+
 void GroupHolds::on_fetched(PartitionKey key, Sequence first, Sequence last) {
     const Topic* topic = catalog().find_topic(key.topic_id);
     if (topic == nullptr) return;
@@ -27,6 +33,20 @@ void GroupHolds::mark_read_from_start(std::string_view group, Offsets& offsets) 
         if (fetched != fetched_.end() &&
             std::cmp_less_equal(committed.offset, fetched->second.value))
             committed.lowest_offset = 0;
+    }
+}
+
+void GroupHolds::count_expired(std::string_view group, const Offsets& offsets) {
+    for (const auto& [key, committed] : offsets) {
+        const CommittedOffset* known = find_offset(group, key);
+        if (known == nullptr || known->offset < 0 || committed.offset <= known->offset) continue;
+        const Topic* topic = catalog().find_topic(key.topic_id);
+        if (topic == nullptr) continue;
+        const auto removed = [&, partition = key.partition](std::int64_t offset) {
+            return removed_from(*topic, partition, static_cast<std::uint64_t>(offset));
+        };
+        parts_.topics.add_expired(group, key.topic_id,
+                                  removed(known->offset) - removed(committed.offset));
     }
 }
 

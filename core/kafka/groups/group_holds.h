@@ -12,6 +12,9 @@
 
 namespace mortar::kafka {
 
+// The records from that offset on that have been removed from the partition.
+std::uint64_t removed_from(const Topic& topic, PartitionIndex partition, std::uint64_t offset);
+
 class GroupHolds final : public KafkaGroups {
   public:
     // All outlive it.
@@ -29,6 +32,9 @@ class GroupHolds final : public KafkaGroups {
     void on_fetched(PartitionKey key, Sequence first, Sequence last);
     // Sets lowest_offset in a commit that follows fetches from the start of its partition.
     void mark_read_from_start(std::string_view group, Offsets& offsets) const;
+
+    // Before these offsets are committed. What was removed ahead of the group's old offsets stays counted once it moves on.
+    void count_expired(std::string_view group, const Offsets& offsets);
 
     using Released = std::map<PartitionKey, Sequence>;
     // What the group releases now in the partitions that these offsets name.

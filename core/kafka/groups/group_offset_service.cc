@@ -62,8 +62,10 @@ Code GroupOffsetService::prepare_offsets(std::string_view name, Offsets& offsets
 Stored GroupOffsetService::append_commit(ByteSpan record, const GroupOffsets& offsets,
                                          std::uint64_t token_id) {
     std::map<std::string_view, GroupHolds::Released> before;
-    for (const auto& [name, committed] : offsets)
+    for (const auto& [name, committed] : offsets) {
         before[name] = holds_.released_by(name, committed);
+        holds_.count_expired(name, committed);
+    }
     Stored stored = log_.append(record);
     for (const auto& [name, committed] : offsets) {
         if (stored.outcome() || committed.empty()) continue;

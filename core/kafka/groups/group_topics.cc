@@ -16,8 +16,21 @@ void GroupTopics::on_committed(std::string_view group, const Offsets& offsets) {
 
 void GroupTopics::on_erased(std::string_view group) {
     unlink(group, groups_[group]);
+    for (auto at = expired_.lower_bound({group, {}});
+         at != expired_.end() && at->first.first == group;)
+        at = expired_.erase(at);
     groups_.erase(group);
     outdated_.erase(group);
+}
+
+void GroupTopics::add_expired(std::string_view group, TopicId topic_id, std::uint64_t count) {
+    const auto found = groups_.find(group);
+    if (found != groups_.end() && count > 0) expired_[{found->first, topic_id}] += count;
+}
+
+std::uint64_t GroupTopics::expired_count(std::string_view group, TopicId topic_id) const {
+    const auto found = expired_.find({group, topic_id});
+    return found == expired_.end() ? 0 : found->second;
 }
 
 TopicNames GroupTopics::topics_of(std::string_view group) {

@@ -20,6 +20,10 @@ class GroupTopics {
     void on_committed(std::string_view group, const Offsets& offsets);
     void on_erased(std::string_view group);
 
+    // The records that a group's commits have passed after they were removed, in this term.
+    void add_expired(std::string_view group, TopicId topic_id, std::uint64_t count);
+    std::uint64_t expired_count(std::string_view group, TopicId topic_id) const;
+
     TopicNames topics_of(std::string_view group);
     TopicNames subscribed_by(std::string_view group) const;
     std::vector<std::string_view> groups_of(TopicId topic_id);
@@ -44,6 +48,7 @@ class GroupTopics {
     const CoordinatorLog& log_;
     std::map<std::string_view, Entry> groups_;
     std::set<std::pair<TopicId, std::string_view>> by_topic_;
+    std::map<std::pair<std::string_view, TopicId>, std::uint64_t> expired_;  // only counts above 0
     std::set<std::string_view> outdated_;
     std::set<TopicId> changed_;
     TopicId next_topic_id_;  // when new topics were last looked for

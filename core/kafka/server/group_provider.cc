@@ -61,8 +61,15 @@ GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup
     std::optional<TopicId> current;
     for (auto& [key, partition] :
          partitions_in_use(catalog, members, term.coordinator.groups().offsets_of(named.first))) {
-        if (std::exchange(current, key.topic_id) != key.topic_id)
-            report.topics.push_back({catalog.find_topic(key.topic_id)->name});
+        const Topic& topic = *catalog.find_topic(key.topic_id);
+        if (std::exchange(current, key.topic_id) != key.topic_id) {
+            report.topics.push_back({.name = topic.name,
+                                     .expired_count = term.coordinator.topics().expired_count(
+                                         named.first, key.topic_id)});
+        }
+        if (partition.offset)
+            report.topics.back().expired_count +=
+                removed_from(topic, key.partition, *partition.offset);
         partition.partition = key.partition;
         measure_lag(partition, term, key);
         report.topics.back().partitions.push_back(partition);

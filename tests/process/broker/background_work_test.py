@@ -133,7 +133,11 @@ class Health(SlowCase):
         self.produce("t", 4096, KIB)
         self.consume("t", "abandoned", 1)
         self.cli("topics", "alter", "t", "--max-size", "1MiB")
-        wait_until(lambda: health(node) == {"status": "healthy", "topics_over_limit": 1}, "the report of the hold")
+        wait_until(lambda: {"topics_over_limit", "holding_groups"} <= health(node).keys(), "the report of the hold")
+        report = health(node)
+        [holding] = report.pop("holding_groups")
+        self.assertEqual(report, {"status": "healthy", "topics_over_limit": 1, "holding_group_count": 1})
+        self.assertEqual((holding["topic"], holding["group"], holding["command"]), ("t", "abandoned", "mortarmq groups delete --yes abandoned"))
         self.assertIn("size_limit_exceeded", node.log.read_text())
         obstacle = node.data / "topics/1/0/start.mqs.tmp"
         obstacle.mkdir()

@@ -2,6 +2,8 @@
 """Kafka groups hold their messages against --when-settled and purges. usage: group_retention_test.py BIN [TEST...]"""
 
 import json
+import re
+import shlex
 
 from confluent_case import ConfluentCase, kafka
 from kafka_case import PATIENCE_S, main
@@ -61,6 +63,35 @@ class GroupRetention(ConfluentCase):
         limit = kafka.admin.ConfigEntry("retention.ms", "1", incremental_operation=kafka.admin.AlterConfigOpType.SET)
         [altered] = admin.incremental_alter_configs([kafka.admin.ConfigResource("topic", "t", incremental_configs=[limit])]).values()
         altered.result(PATIENCE_S)
+        self.wait_until(lambda: self.removed() == 100, "the removal of the rest")
+
+    def expired_count(self) -> int:
+        page = self.cluster.leader().request("/metrics")[2]
+        [count] = re.findall(r'^mortarmq_kafka_group_records_expired_total\{topic="t",group="billing"\} (\d+)', page, re.MULTILINE)
+        return int(count)
+
+    def test_a_metric_counts_the_records_that_a_group_has_lost(self) -> None:
+        self.start_with_backlog()
+        self.assertEqual(self.expired_count(), 0)
+        admin = self.admin()
+        [deleted] = admin.delete_records([kafka.TopicPartition("t", 0, 50)]).values()
+        deleted.result(PATIENCE_S)
+        self.assertEqual(self.expired_count(), 40)
+        self.consume(20)
+        self.assertEqual(self.expired_count(), 40)
+        self.cluster.cli("topics", "alter", "t", "--set", "retention.ms=1")
+        self.wait_until(lambda: self.removed() == 100, "the removal of the rest")
+        self.assertEqual(self.expired_count(), 70)
+
+    def test_health_gives_the_commands_that_delete_forgotten_groups(self) -> None:
+        self.start_with_backlog()
+        self.cluster.cli("consume", "t", "--group=-it's;$(odd)", "--count", 1)
+        self.cluster.cli("consume", "t", "--group", "native", "--count", 100)
+        self.cluster.cli("topics", "alter", "t", "--when-settled")
+        holding = self.wait_until(lambda: json.loads(self.cluster.leader().request("/healthz")[2]).get("holding_groups"), "the report")
+        self.assertEqual([(each["group"], each["messages"]) for each in holding], [("-it's;$(odd)", 99), ("billing (Kafka)", 90)])
+        for each in holding:
+            self.cluster.cli(*shlex.split(each["command"])[1:])
         self.wait_until(lambda: self.removed() == 100, "the removal of the rest")
 
 

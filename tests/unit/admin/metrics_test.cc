@@ -244,6 +244,10 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_transaction_age_seconds gauge
 # HELP mortarmq_compaction_delayed_writes_total Messages and batches that this leader has delayed because compaction was behind.
 # TYPE mortarmq_compaction_delayed_writes_total counter
+# HELP mortarmq_group_held_messages Messages that a group has kept from retention for long. mortarmq groups delete frees them.
+# TYPE mortarmq_group_held_messages gauge
+# HELP mortarmq_kafka_group_records_expired_total Records that were removed before a Kafka group had committed them.
+# TYPE mortarmq_kafka_group_records_expired_total counter
 )");
 }
 
@@ -351,6 +355,12 @@ std::vector<std::string> find_all(const std::string& text, const std::string& ex
     for (std::sregex_iterator match(text.begin(), text.end(), regex), end; match != end; ++match)
         found.push_back((*match)[1]);
     return found;
+}
+
+TEST_F(Metrics, name_the_groups_that_hold_a_topic) {
+    state.node.holding_groups = {{"orders", "a\"b", 7, ""}};
+    EXPECT_TRUE(
+        samples().ends_with("mortarmq_group_held_messages{topic=\"orders\",group=\"a\\\"b\"} 7\n"));
 }
 
 TEST_F(Metrics, report_overdue_trims_oversized_topics_and_offline_partitions) {

@@ -9,6 +9,7 @@
 #include <cstdio>
 
 #include "core/base/hash.h"
+#include "core/base/shell_word.h"
 #include "io-real/os_error.h"
 #include "io-real/tls/certificates.h"
 #include "tools/programs/cli/cluster_hosts.h"
@@ -209,13 +210,7 @@ Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
 }
 
 std::string shell_word(const std::string& text) {
-    constexpr const char* PLAIN =
-        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789@_-+.,:/";
-    if (text.find_first_not_of(PLAIN) == std::string::npos) return text;
-    std::string quoted = "'";
-    for (const char c : displayable(text))
-        quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
-    return quoted + "'";
+    return quote_for_shell(displayable(text));
 }
 
 // Without ./ a path could be taken for an option, or by scp for a host.

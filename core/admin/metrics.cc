@@ -68,6 +68,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_kafka_group_total_lag", "gauge",
      "Records after a Kafka group's offsets, in all partitions."},
     {"mortarmq_kafka_group_offsets", "gauge", "Sum of a Kafka group's committed offsets."},
+    {"mortarmq_kafka_group_records_expired_total", "counter",
+     "Records that were removed before a Kafka group had committed them."},
     {"mortarmq_kafka_group_members", "gauge", "Members of a Kafka group."},
     {"mortarmq_kafka_group_rebalancing", "gauge", "1 while a Kafka group rebalances, else 0."},
     {"mortarmq_kafka_groups_omitted", "gauge",
@@ -95,8 +97,6 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Messages and batches that this leader has delayed because compaction was behind."},
     {"mortarmq_group_held_messages", "gauge",
      "Messages that a group has kept from retention for long. mortarmq groups delete frees them."},
-    {"mortarmq_kafka_group_records_expired_total", "counter",
-     "Records that were removed before a Kafka group had committed them."},
 }};
 
 namespace {

@@ -58,6 +58,7 @@ enum class Metric : std::uint8_t {
     KAFKA_LAG,
     KAFKA_TOTAL_LAG,
     KAFKA_OFFSETS,
+    KAFKA_EXPIRED,
     KAFKA_MEMBERS,
     KAFKA_REBALANCING,
     KAFKA_OMITTED,
@@ -75,7 +76,6 @@ enum class Metric : std::uint8_t {
     TRANSACTION_AGE,
     COMPACTION_DELAYED,
     HELD,
-    KAFKA_EXPIRED,
 };
 inline constexpr std::size_t METRIC_COUNT = 51;
 // In the order of Metric.

@@ -88,6 +88,7 @@ class Status(KafkaCase):
         self.assertRegex(cli("groups", "describe", "billing", "--kafka"), r"^1\t<b>\\x09one\t/?127.0.0.1\t<b>\\x09one-\w+\t-\n$")
         both = '{topic="orders",group="billing"}'
         self.assertEqual(self.samples(), [f"group_lag{both} 4", f"group_total_lag{both} 5", f"group_offsets{both} 3",
+                                          f"group_records_expired_total{both} 0",
                                           'group_members{group="billing"} 1', 'group_rebalancing{group="billing"} 0', "groups_omitted 0"])
         self.assertRegex(self.on_terminal("groups", "list"), "billing orders 0 empty Kafka groups: .* billing orders 5 stable")
         self.assertIn("--kafka shows it", self.on_terminal("groups", "describe", "billing"))

@@ -212,6 +212,8 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_kafka_group_total_lag gauge
 # HELP mortarmq_kafka_group_offsets Sum of a Kafka group's committed offsets.
 # TYPE mortarmq_kafka_group_offsets gauge
+# HELP mortarmq_kafka_group_records_expired_total Records that were removed before a Kafka group had committed them.
+# TYPE mortarmq_kafka_group_records_expired_total counter
 # HELP mortarmq_kafka_group_members Members of a Kafka group.
 # TYPE mortarmq_kafka_group_members gauge
 # HELP mortarmq_kafka_group_rebalancing 1 while a Kafka group rebalances, else 0.
@@ -246,8 +248,6 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_compaction_delayed_writes_total counter
 # HELP mortarmq_group_held_messages Messages that a group has kept from retention for long. mortarmq groups delete frees them.
 # TYPE mortarmq_group_held_messages gauge
-# HELP mortarmq_kafka_group_records_expired_total Records that were removed before a Kafka group had committed them.
-# TYPE mortarmq_kafka_group_records_expired_total counter
 )");
 }
 
@@ -313,7 +313,7 @@ TEST_F(Metrics, let_others_go_on_while_they_are_made) {
     });
     const std::string text = page();
     is_done = true;
-    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 96 + 8 + 100 * 7 + 100 * 100 * 2);
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 102 + 8 + 100 * 7 + 100 * 100 * 2);
     EXPECT_LE(at_once_max, 30u);
 }
 

@@ -68,6 +68,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_kafka_group_total_lag", "gauge",
      "Records after a Kafka group's offsets, in all partitions."},
     {"mortarmq_kafka_group_offsets", "gauge", "Sum of a Kafka group's committed offsets."},
+    {"mortarmq_kafka_group_records_expired_total", "counter",
+     "Records that were removed before a Kafka group had committed them."},
     {"mortarmq_kafka_group_members", "gauge", "Members of a Kafka group."},
     {"mortarmq_kafka_group_rebalancing", "gauge", "1 while a Kafka group rebalances, else 0."},
     {"mortarmq_kafka_groups_omitted", "gauge",
@@ -95,6 +97,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "0 while a mirror is being copied, 1 while no copy runs, 2 if its copy cannot continue."},
     {"mortarmq_mirror_lag", "gauge",
      "Offsets of the source that a mirror lacks, as of the last report of its copy."},
+    {"mortarmq_compaction_delayed_writes_total", "counter",
+     "Messages and batches that this leader has delayed because compaction was behind."},
+    {"mortarmq_group_held_messages", "gauge",
+     "Messages that a group has kept from retention for long. mortarmq groups delete frees them."},
 }};
 
 namespace {
@@ -203,7 +209,12 @@ void add_node(Samples& samples, const NodeStatus& node) {
         samples.add(Metric::COMPACTION_WRITTEN, "", node.compaction->written_bytes);
         samples.add(Metric::COMPACTION_REMOVED, "", node.compaction->removed_count);
         samples.add(Metric::COMPACTION_MEMORY, "", node.compaction->key_map_bytes);
+        samples.add(Metric::COMPACTION_DELAYED, "", node.compaction->delayed_count);
     }
+    for (const HoldingGroup& holding : node.holding_groups)
+        samples.add(Metric::HELD,
+                    label("topic", holding.topic) + "," + label("group", holding.group),
+                    holding.message_count);
     if (!node.storage) return;
     samples.add(Metric::DISK_FREE, "", node.storage->free_bytes);
     samples.add(Metric::DISK_SIZE, "", node.storage->total_bytes);
@@ -262,6 +273,7 @@ void add_kafka_group(Samples& samples, const GroupReport& group) {
         if (const auto lag = topic.lag.sum()) samples.add(Metric::KAFKA_TOTAL_LAG, labels, *lag);
         if (const auto sum = topic.lag.offset_sum())
             samples.add(Metric::KAFKA_OFFSETS, labels, *sum);
+        samples.add(Metric::KAFKA_EXPIRED, labels, topic.expired_count);
     }
 }
 

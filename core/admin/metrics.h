@@ -58,6 +58,7 @@ enum class Metric : std::uint8_t {
     KAFKA_LAG,
     KAFKA_TOTAL_LAG,
     KAFKA_OFFSETS,
+    KAFKA_EXPIRED,
     KAFKA_MEMBERS,
     KAFKA_REBALANCING,
     KAFKA_OMITTED,
@@ -75,8 +76,10 @@ enum class Metric : std::uint8_t {
     TRANSACTION_AGE,
     MIRROR_STATE,
     MIRROR_LAG,
+    COMPACTION_DELAYED,
+    HELD,
 };
-inline constexpr std::size_t METRIC_COUNT = 50;
+inline constexpr std::size_t METRIC_COUNT = 53;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -212,6 +212,8 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_kafka_group_total_lag gauge
 # HELP mortarmq_kafka_group_offsets Sum of a Kafka group's committed offsets.
 # TYPE mortarmq_kafka_group_offsets gauge
+# HELP mortarmq_kafka_group_records_expired_total Records that were removed before a Kafka group had committed them.
+# TYPE mortarmq_kafka_group_records_expired_total counter
 # HELP mortarmq_kafka_group_members Members of a Kafka group.
 # TYPE mortarmq_kafka_group_members gauge
 # HELP mortarmq_kafka_group_rebalancing 1 while a Kafka group rebalances, else 0.
@@ -246,6 +248,10 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_mirror_state gauge
 # HELP mortarmq_mirror_lag Offsets of the source that a mirror lacks, as of the last report of its copy.
 # TYPE mortarmq_mirror_lag gauge
+# HELP mortarmq_compaction_delayed_writes_total Messages and batches that this leader has delayed because compaction was behind.
+# TYPE mortarmq_compaction_delayed_writes_total counter
+# HELP mortarmq_group_held_messages Messages that a group has kept from retention for long. mortarmq groups delete frees them.
+# TYPE mortarmq_group_held_messages gauge
 )");
 }
 
@@ -354,6 +360,12 @@ std::vector<std::string> find_all(const std::string& text, const std::string& ex
     for (std::sregex_iterator match(text.begin(), text.end(), regex), end; match != end; ++match)
         found.push_back((*match)[1]);
     return found;
+}
+
+TEST_F(Metrics, name_the_groups_that_hold_a_topic) {
+    state.node.holding_groups = {{"orders", "a\"b", 7, ""}};
+    EXPECT_TRUE(
+        samples().ends_with("mortarmq_group_held_messages{topic=\"orders\",group=\"a\\\"b\"} 7\n"));
 }
 
 TEST_F(Metrics, report_overdue_trims_oversized_topics_and_offline_partitions) {

@@ -129,11 +129,13 @@ class ZstdCompressor final : public Compressor {
 
   private:
     // Left to themselves, the highest levels take hundreds of MiB, and hold the event loop for a whole block of 128 KiB.
-    std::size_t reset(std::optional<int> level, ByteVector&) override {
+    std::size_t reset(std::optional<int> level, ByteVector& output) override {
         constexpr int WINDOW_LOG = 20;
         constexpr int LARGE_LEVEL_MIN = 9;
         constexpr int SLOW_LEVEL_MIN = 13;
         const int wanted = level.value_or(ZSTD_CLEVEL_DEFAULT);
+        frame_at_ = output.size();
+        content_bytes_ = 0;
         ZSTD_CCtx_reset(context_, ZSTD_reset_session_and_parameters);
         ZSTD_CCtx_setParameter(context_, ZSTD_c_compressionLevel, wanted);
         ZSTD_CCtx_setParameter(context_, ZSTD_c_windowLog, WINDOW_LOG);
@@ -162,9 +164,29 @@ class ZstdCompressor final : public Compressor {
                               return to.pos;
                           });
         } while (unflushed_bytes > 0 || from.pos < from.size);
+        content_bytes_ += block.size();
+        if (is_last) state_content_size(output);
+    }
+
+    // Without it, kafka-python decodes at most 1 MiB. The library writes it only if it knows it from the start, so this adds the
+    // field to the finished frame's header, which no checksum covers (RFC 8878, section 3.1.1.1).
+    void state_content_size(ByteVector& output) const {
+        constexpr std::size_t DESCRIPTOR_AT = 4;
+        constexpr std::size_t FIELD_AT = 6;  // after the window's size
+        constexpr std::byte HAS_EIGHT_BYTE_FIELD{0xC0};
+        if (ZSTD_getFrameContentSize(&output[frame_at_], output.size() - frame_at_) !=
+            ZSTD_CONTENTSIZE_UNKNOWN)
+            return;
+        std::array<std::byte, sizeof(content_bytes_)> field{};
+        store_be(field.data(), content_bytes_);
+        output[frame_at_ + DESCRIPTOR_AT] |= HAS_EIGHT_BYTE_FIELD;
+        output.insert(output.begin() + static_cast<std::ptrdiff_t>(frame_at_ + FIELD_AT),
+                      field.rbegin(), field.rend());
     }
 
     ZSTD_CCtx* context_ = ZSTD_createCCtx();
+    std::size_t frame_at_ = 0;  // in the output
+    std::uint64_t content_bytes_ = 0;
 };
 
 }  // namespace

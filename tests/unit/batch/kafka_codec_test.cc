@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 #include <lz4frame.h>
 #include <snappy-c.h>
+#include <zstd.h>
 
 #include "core/batch/kafka_rewrite.h"
 #include "core/batch/kafka_validation.h"
@@ -183,6 +184,19 @@ TEST_F(BatchCodec, agrees_with_the_snappy_library_on_corrupt_blocks) {
                                                 expected.data(), &size) == SNAPPY_OK;
         ASSERT_EQ(SnappyBlock(block, output).decode(SIZE_MAX).has_value(), is_valid) << bit;
         ASSERT_TRUE(!is_valid || as_string_view(output) == expected) << bit;
+    }
+}
+
+TEST_F(BatchCodec, states_the_content_size_of_a_zstd_frame) {
+    for (const std::size_t bytes : {10U, 128U << 10, (128U << 10) + 1, 3U << 20}) {
+        const std::string text = varied_text(bytes);
+        const ByteVector two =
+            compressed(Compression::ZSTD, {as_byte_span(text), as_byte_span(text)});
+        const ByteSpan second = ByteSpan(two).last(two.size() / 2);
+        EXPECT_EQ(ZSTD_getFrameContentSize(second.data(), second.size()), bytes);
+        std::string output(2 * bytes, ' ');
+        EXPECT_EQ(ZSTD_decompress(output.data(), output.size(), two.data(), two.size()), 2 * bytes);
+        EXPECT_TRUE(output == text + text);
     }
 }
 

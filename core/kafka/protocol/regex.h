@@ -1,4 +1,4 @@
-// Regex is a regular expression in RE2's syntax, for ASCII text. A match takes at most the text's length times REGEX_SIZE_MAX steps.
+// Regex is a regular expression in the syntax of RE2/J, which Kafka uses. A match takes at most the text's length times REGEX_SIZE_MAX steps.
 // Errors: INVALID_ARGUMENT, with the cause.
 #pragma once
 

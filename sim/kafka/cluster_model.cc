@@ -196,9 +196,9 @@ bool ClusterModel::may_add_topics(std::size_t token, const std::string& group,
 
 bool ClusterModel::may_join(std::size_t token, const std::string& group,
                             const Names& subscription) const {
+    if (users.contains(token)) return true;
     if (!may_all(token, Need::CONSUME, subscription) || !may_use_name(token, group, subscription))
         return false;
-    if (users.contains(token)) return true;
     if (may_all(token, Need::CONSUME, topics_of(group))) return true;
     return !subscription.empty() && may_add_topics(token, group, subscription) &&
            may_all(token, Need::CONSUME, groups.at(group).subscriptions());

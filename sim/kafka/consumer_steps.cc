@@ -41,7 +41,8 @@ std::int16_t subscription_error(Trial& trial, Route route, const Beat& request,
     const ModernGroup::Interest before = interest;
     if (request.topics) {
         interest.names = {request.topics->begin(), request.topics->end()};
-        if (!trial.model.may_all(route.token, Need::CONSUME, interest.names))
+        const Need need = trial.model.users.contains(route.token) ? Need::SEE : Need::CONSUME;
+        if (!trial.model.may_all(route.token, need, interest.names))
             return TOPIC_AUTHORIZATION_FAILED;
     }
     interest.pattern = request.pattern.value_or(interest.pattern);

@@ -181,8 +181,11 @@ void sync_group(Trial& trial, const Membership& claim) {
         return;
     }
     if (group->modern) {
+        const auto may_see = [&trial](std::size_t token, const std::string& topic) {
+            return trial.model.may(token, Need::SEE, topic);
+        };
         trial.model.outbox.syncs[exchange->id] =
-            group->modern->sync(as_sent(request, route), exchange->sent_at);
+            group->modern->sync(as_sent(request, route), exchange->sent_at, may_see);
         return;
     }
     const ClassicGroup::Phase before = group->classic.phase();

@@ -174,7 +174,8 @@ std::int16_t ModernGroup::join_error(const JoinGroup& request) const {
     return has_room_for(request.member) ? NO_ERROR : GROUP_MAX_SIZE_REACHED;
 }
 
-SyncGroup::Response ModernGroup::sync(const SyncGroup& request, MonoTime now) {
+SyncGroup::Response ModernGroup::sync(const SyncGroup& request, MonoTime now,
+                                      const MaySee& may_see) {
     if (const std::int16_t error = classic_error(request.member); error != NO_ERROR)
         return {{error}};
     Member& member = members_.at(request.member.member_id);
@@ -186,7 +187,11 @@ SyncGroup::Response ModernGroup::sync(const SyncGroup& request, MonoTime now) {
     if (member.epoch < target_epoch_ && member.revoked.empty()) return {{REBALANCE_IN_PROGRESS}};
     member.heard_at = now;
     member.overdue_at = NEVER;
-    return {{}, classic_assignment(joined, member.assigned), "consumer", protocol};
+    Partitions shown = member.assigned;
+    std::erase_if(shown, [&](const TopicPartition& partition) {
+        return !may_see(member.admitted_as.value_or(0), partition.first);
+    });
+    return {{}, classic_assignment(joined, shown), "consumer", protocol};
 }
 
 std::int16_t ModernGroup::heartbeat(const Membership& claim, MonoTime now) {

@@ -54,7 +54,8 @@ class ModernGroup {
     ConsumerGroupHeartbeat::Response beat(const ConsumerGroupHeartbeat& request,
                                           const Interest& interest, const Arrival& arrival);
     JoinGroup::Response join(const JoinGroup& request, const Arrival& arrival);
-    SyncGroup::Response sync(const SyncGroup& request, MonoTime now);
+    using MaySee = std::function<bool(std::size_t token, const std::string& topic)>;
+    SyncGroup::Response sync(const SyncGroup& request, MonoTime now, const MaySee& may_see);
     std::int16_t heartbeat(const Membership& claim, MonoTime now);
     std::int16_t leave(const LeaveGroup::Member& name);
     void learn_token(const std::string& member_id, std::size_t token);

@@ -75,7 +75,7 @@ std::optional<std::vector<KafkaGroups::Progress>> GroupHolds::progress_in(const 
         progress.released = released;
         progress.slowest_group = shown_name(group).append(KAFKA_GROUP_SUFFIX);
     };
-    for (const std::string_view group : parts_.topics.groups_of(topic.topic_id)) {
+    for (const std::string_view group : parts_.topics.groups_of(topic)) {
         for (PartitionIndex at(0); at.value < topic.partition_count; at = at.next()) {
             const SettledRange settled = settled_by(group, {topic.topic_id, at});
             hold(group, at, settled.through);

@@ -35,13 +35,33 @@ TopicNames GroupTopics::topics_of(std::string_view group) {
     return topics;
 }
 
-std::vector<std::string_view> GroupTopics::groups_of(TopicId topic_id) {
+std::vector<std::string_view> GroupTopics::groups_of(const Topic& topic) {
     refresh_all();
     std::vector<std::string_view> groups;
-    for (auto at = by_topic_.lower_bound({topic_id, {}});
-         at != by_topic_.end() && at->first == topic_id; ++at)
-        groups.push_back(at->second);
+    for (auto at = by_topic_.lower_bound({topic.topic_id, {}});
+         at != by_topic_.end() && at->first == topic.topic_id; ++at) {
+        if (can_consume(at->second, topic)) groups.push_back(at->second);
+    }
     return groups;
+}
+
+// A member that is not identified yet counts as one that may read.
+bool GroupTopics::can_consume(std::string_view group, const Topic& topic) const {
+    if (const StoredGroup* stored = log_.table().find(group)) {
+        const auto offset = stored->offsets.lower_bound({topic.topic_id, PartitionIndex(0)});
+        if (offset != stored->offsets.end() && offset->first.topic_id == topic.topic_id)
+            return true;
+    }
+    const GroupProtocol& members = *groups_.at(group).members;
+    bool has_reader = false;
+    members.visit_members([&](const std::string& member_id, const Member& member) {
+        if (has_reader) return;
+        const Permissions* rights = member.permissions.get();
+        const bool is_denied =
+            rights != nullptr && rights->user != nullptr && !rights->may_consume(topic.name);
+        has_reader = !is_denied && members.topics_of_member(member_id).contains(topic.name);
+    });
+    return has_reader;
 }
 
 std::set<TopicId> GroupTopics::take_changed_topics() {

@@ -22,7 +22,8 @@ class GroupTopics {
 
     TopicNames topics_of(std::string_view group);
     TopicNames subscribed_by(std::string_view group) const;
-    std::vector<std::string_view> groups_of(TopicId topic_id);
+    // Without those that have no offset in it, and whose subscribers may not read it. They must not hold back its retention.
+    std::vector<std::string_view> groups_of(const Topic& topic);
     // The topics that have gained or lost a group, or had a commit, since the last call.
     std::set<TopicId> take_changed_topics();
 
@@ -33,6 +34,7 @@ class GroupTopics {
         bool awaits_topic = false;  // a member subscribes to one that does not exist
     };
 
+    bool can_consume(std::string_view group, const Topic& topic) const;
     void notice_new_topics();
     void refresh_all();
     void refresh(std::string_view group);

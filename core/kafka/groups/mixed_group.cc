@@ -65,8 +65,14 @@ SyncGroupResponse ModernGroup::sync(const SyncGroupRequest& request, MonoTime no
         return {Code::REBALANCE_IN_PROGRESS};
     member.heard_at = now;
     member.must_act_by = NEVER;
-    return {Code::NONE,
-            encode_assignment(to_topic_list(member.assigned(), catalog_), protocol->metadata),
+    // A user can subscribe to any name, and must not learn from this whether the topic exists.
+    PartitionSet shown = member.assigned();
+    std::erase_if(shown, [&](PartitionKey key) {
+        const Topic* topic = catalog_.find_topic(key.topic_id);
+        return topic != nullptr && member.permissions != nullptr &&
+               !member.permissions->allows(Right::SEE, ResourceKind::TOPIC, topic->name);
+    });
+    return {Code::NONE, encode_assignment(to_topic_list(shown, catalog_), protocol->metadata),
             std::string(CONSUMER_PROTOCOL_TYPE), protocol->name};
 }
 

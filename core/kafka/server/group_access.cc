@@ -8,12 +8,8 @@ namespace mortar::kafka {
 bool may_join(const Call& call, std::string_view group, TopicNames topics,
               Coordinator& coordinator) {
     const Permissions* permissions = call.access.permissions();
-    if (permissions == nullptr) return true;
-    // A subscription holds back retention. Those of others must not count, because they outlast a change of the ACLs.
-    if (call.user() != nullptr)
-        return std::ranges::all_of(topics, [&call](const std::string& topic) {
-            return call.require(Right::CONSUME, topic);
-        });
+    // As in Kafka, a user needs only the group. Its Fetch then names the topic that it may not read.
+    if (permissions == nullptr || call.user() != nullptr) return true;
     const bool is_reserved = !may_use_name(*permissions, group, topics, call.node.catalog());
     const TopicNames current = coordinator.topics_of(group);
     const bool ignores_offsets =

@@ -38,9 +38,11 @@ Status check_heartbeat(const Call& call, const ConsumerGroupHeartbeatRequest& re
 
 Status check_subscribed_names(const Call& call, const ConsumerGroupHeartbeatRequest& request) {
     if (!request.topics || request.member_epoch < JOIN_EPOCH) return {};
+    // A client may have matched its own pattern against all topics that it sees. Kafka, too, asks a user for no more.
+    const Right right = call.user() != nullptr ? Right::SEE : Right::CONSUME;
     for (const std::string_view name : *request.topics) {
         const std::optional<std::string> native = native_topic_name(name);
-        if (native && !call.require(Right::CONSUME, *native))
+        if (native && !call.require(right, *native))
             return {Code::TOPIC_AUTHORIZATION_FAILED,
                     "the client may not consume " + std::string(name)};
     }

@@ -145,10 +145,9 @@ class Restore {
             MORTAR_TRY(created);
         }
         // Kafka consumers find out what was lost only if the new epochs are above all that the old cluster reached.
-        constexpr std::uint64_t SKIPPED_SHARE = 256;
         if (manifest.catalog.features().kafka_leader_epochs)
             manifest.leader_epoch.value +=
-                (LEADER_EPOCH_MAX - manifest.leader_epoch.value) / SKIPPED_SHARE;
+                (LEADER_EPOCH_MAX - manifest.leader_epoch.value) / peer::RESTORE_SKIPPED_SHARE;
         const NodeIdentity identity{
             config_.node_id,
             peer::provisional_cluster_id(manifest.backup_id, manifest.leader_epoch), false,

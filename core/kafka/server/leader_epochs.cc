@@ -1,5 +1,7 @@
 #include "core/kafka/server/leader_epochs.h"
 
+#include "core/peer/cluster_id.h"
+
 namespace mortar::kafka {
 
 std::int32_t shown_epoch(const Node& node, LeaderEpoch leader_epoch) {
@@ -33,6 +35,25 @@ std::optional<LeaderHint> LeaderHints::for_code(Code code) {
         return std::nullopt;
     if (!addresses_) addresses_ = std::vector{*leader_};
     return LeaderHint{leader_->node_id, leader_epoch_};
+}
+
+// In Kafka every topic begins with epoch 0, and applications name that one without having seen it. But if the topic was created
+// after a restore, the client may have seen it in a topic of that name which is lost, and must learn that its position is void.
+LeaderEpoch record_epoch(const Topic& topic, std::int32_t shown) {
+    MORTAR_ASSERT(shown >= 0);
+    const bool follows_restore =
+        topic.created_epoch.value > LEADER_EPOCH_MAX / peer::RESTORE_SKIPPED_SHARE;
+    if (shown == 0 && !follows_restore) return topic.created_epoch;
+    return LeaderEpoch(static_cast<std::uint64_t>(shown) + 1);
+}
+
+// Such an offset was copied from another cluster. With an epoch that is too high, a Java consumer would take all metadata as stale,
+// and read nothing. With one that is too low, consumers would see a truncation, and read all records again.
+std::int32_t usable_epoch(const Topic& topic, std::int32_t committed, std::int32_t current) {
+    if (committed < 0 || current == NO_LEADER_EPOCH) return committed;
+    const bool is_possible =
+        committed <= current && record_epoch(topic, committed) >= topic.created_epoch;
+    return is_possible ? committed : NO_LEADER_EPOCH;
 }
 
 Result<LeaderEpoch> epoch_of_record(Fiber& fiber, Term& term, PartitionKey key, Sequence sequence) {

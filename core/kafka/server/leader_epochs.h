@@ -44,9 +44,9 @@ struct EpochEnd {
 };
 Result<EpochEnd> find_epoch_end(Fiber& fiber, Term& term, PartitionKey key, LeaderEpoch wanted);
 
-inline LeaderEpoch stored_epoch(std::int32_t shown) {
-    MORTAR_ASSERT(shown >= 0);
-    return LeaderEpoch(static_cast<std::uint64_t>(shown) + 1);
-}
+// What a client means by the epoch of a record in this topic. It must not be negative.
+LeaderEpoch record_epoch(const Topic& topic, std::int32_t shown);
+// The epoch of a committed offset, or -1 if no record of the topic can have it.
+std::int32_t usable_epoch(const Topic& topic, std::int32_t committed, std::int32_t current);
 
 }  // namespace mortar::kafka

@@ -143,14 +143,16 @@ class Fetch {
             Source& source = sources_[i];
             const std::int32_t last_epoch = entries_[i].wanted.last_fetched_epoch;
             if (source.code != Code::NONE || last_epoch < 0) continue;
-            const Result<void> checked = check_history(source, stored_epoch(last_epoch));
+            const Result<void> checked = check_history(source, last_epoch);
             if (!checked.ok()) source.code = partition_code(checked.error());
             env_.scheduler.yield_if_due(call_.fiber);
         }
     }
 
     // A client that names the epoch of its last record learns whether this log has that record.
-    Result<void> check_history(Source& source, LeaderEpoch last_epoch) {
+    Result<void> check_history(Source& source, std::int32_t named_epoch) {
+        const LeaderEpoch last_epoch =
+            record_epoch(*MORTAR_TRY(term().view.find(source.key.topic_id)), named_epoch);
         if (last_epoch > term().leader_epoch) return make_error(ErrorCode::OUT_OF_RANGE);
         // One read settles it for a client that goes through a backlog.
         const TopicView::Range range = MORTAR_TRY(term().view.range_of(source.key));
@@ -162,8 +164,9 @@ class Fetch {
         const EpochEnd end =
             MORTAR_TRY(find_epoch_end(call_.fiber, term(), source.key, last_epoch));
         if (end.next < source.next)
-            source.divergence = FetchResponse::Divergence{shown_epoch(call_.node, end.leader_epoch),
-                                                          offset_of(end.next)};
+            source.divergence = FetchResponse::Divergence{
+                std::min(shown_epoch(call_.node, end.leader_epoch), named_epoch),
+                offset_of(end.next)};
         return {};
     }
 

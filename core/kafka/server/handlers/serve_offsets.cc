@@ -129,8 +129,8 @@ OffsetsByTopic all_offsets(const Call& call, const Offsets& offsets) {
     for (const auto& offset : offsets) {
         const Topic* topic = topic_of(offset, call.node.catalog());
         if (topic == nullptr || !call.has_right(Right::SEE, topic->name)) continue;
-        TopicOffsets& of_topic = found[{kafka_topic_name(topic->name).value_or(topic->name),
-                                        uuid_of(topic->topic_id, topic->created_by)}];
+        TopicOffsets& of_topic =
+            found[{kafka_topic_name(topic->name).value_or(topic->name), uuid_of(topic->topic_id, topic->created_by)}];
         of_topic.topic_id = topic->topic_id;
         of_topic.partitions[offset.first.partition.value] = offset.second;
     }
@@ -201,12 +201,6 @@ class CopiedOffsetMemory {
     std::list<Quota::Claim> claims_;
 };
 
-// An offset that was copied from another cluster can have an epoch that this one has not reached. A Java consumer would take all
-// metadata as stale until then, and read nothing.
-std::int32_t usable_epoch(std::int32_t committed, std::int32_t current) {
-    return current != NO_LEADER_EPOCH && committed > current ? NO_LEADER_EPOCH : committed;
-}
-
 OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequest::Group& group,
                                          bool requires_stable, CopiedOffsetMemory& memory) {
     auto [code, coordinator] = call.open_group(group.name, Right::SEE);
@@ -231,6 +225,7 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
     const std::int32_t leader_epoch = current_epoch(call.node);
     for (auto& [key, topic] : found) {
         result.topics.push_back({key.first, {}, key.second});
+        const Topic* known = call.node.catalog().find_topic(topic.topic_id);
         for (auto& [index, committed] : topic.partitions) {
             if (code != Code::NONE || topic.unstable.contains(index)) {
                 result.topics.back().partitions.push_back(
@@ -239,7 +234,8 @@ OffsetFetchResponse::Group fetch_offsets(const Call& call, const OffsetFetchRequ
             }
             result.topics.back().partitions.push_back(
                 {index, topic.code, committed.offset,
-                 usable_epoch(committed.leader_epoch, leader_epoch),
+                 known == nullptr ? NO_LEADER_EPOCH
+                                  : usable_epoch(*known, committed.leader_epoch, leader_epoch),
                  std::move(committed.metadata)});
         }
     }

@@ -152,11 +152,13 @@ Result<Position> find_end_of(Call& call, Term& term, PartitionKey key, std::int3
         const TopicView::Range range = MORTAR_TRY(term.view.range_of(key));
         return Position{.offset = offset_of(range.last.next()), .leader_epoch = wanted_epoch};
     }
-    if (stored_epoch(wanted_epoch) > term.leader_epoch) return Position();
-    const EpochEnd end =
-        MORTAR_TRY(find_epoch_end(call.fiber, term, key, stored_epoch(wanted_epoch)));
-    return Position{.offset = offset_of(end.next),
-                    .leader_epoch = shown_epoch(call.node, end.leader_epoch)};
+    const LeaderEpoch wanted =
+        record_epoch(*MORTAR_TRY(term.view.find(key.topic_id)), wanted_epoch);
+    if (wanted > term.leader_epoch) return Position();
+    const EpochEnd end = MORTAR_TRY(find_epoch_end(call.fiber, term, key, wanted));
+    return Position{
+        .offset = offset_of(end.next),
+        .leader_epoch = std::min(shown_epoch(call.node, end.leader_epoch), wanted_epoch)};
 }
 
 // The offset before which the partition's records may be deleted.

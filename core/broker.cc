@@ -459,6 +459,18 @@ void Broker::build_replica() {
         std::make_unique<ReplicaNode>(env_, std::move(replica), *parts.storage.promises(),
                                       *parts.storage.logs(), parts.links.get(), *parts.office);
     parts.office->set_replica(parts.replica.get());
+    parts.storage.metadata()->set_salt_check(
+        [this] { return have_all_spoken(peer::PEER_VERSION_OF_ID_SALTS); });
+}
+
+// Each node counts as of its last handshake, so also one that is down now.
+bool Broker::have_all_spoken(std::uint16_t version) const {
+    return options_.peer_version_max >= version &&
+           std::ranges::all_of(options_.config.peers, [&](const PeerConfig& each) {
+               if (!is_cluster() || each.node_id == options_.config.node_id) return true;
+               const peer::Identity* identity = parts_->links->identity_of(each.node_id);
+               return identity != nullptr && identity->version_max >= version;
+           });
 }
 
 void Broker::build_kafka() {

@@ -127,6 +127,7 @@ class Broker : public AdminState {
     void build_replica();
     void build_kafka();
     bool is_restored() const;
+    bool have_all_spoken(std::uint16_t version) const;  // of the peer protocol
     Result<void> build_peer_checks(Fiber& fiber);
     // Of the newest storage format that this node's peer protocol allows. The simulator lowers that to act as an older release.
     Features supported_features() const;

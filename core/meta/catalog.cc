@@ -122,6 +122,11 @@ Result<void> check_new_name(std::string_view name) {
     return {};
 }
 
+bool is_reserved_topic_name(std::string_view name) {
+    return name == "__consumer_offsets" || name == "__transaction_state" ||
+           name == "__share_group_state" || name == "__cluster_metadata";
+}
+
 // --- validate
 
 Result<void> Catalog::validate(const MutationBody& body) const {
@@ -137,8 +142,9 @@ Result<void> Catalog::check(const TopicCreated& body) const {
     } else if (body.name != KAFKA_OFFSETS_TOPIC || !features().kafka) {
         MORTAR_TRY(check_topic_name(body.name, false));
     }
-    if (!body.settings.empty()) MORTAR_TRY(check_settings(body.settings));
-    if (body.settings.empty() && body.policy != RetentionPolicy{})
+    const TopicSettings stored = with_id_salt(body.settings, body.id_salt);
+    if (!stored.empty()) MORTAR_TRY(check_settings(stored));
+    if (stored.empty() && body.policy != RetentionPolicy{})
         return make_error(ErrorCode::INVALID_ARGUMENT, "a new topic's policy needs settings");
     if (body.partition_count == 0) {
         return make_error(ErrorCode::INVALID_ARGUMENT, "a topic has at least one partition");
@@ -277,7 +283,8 @@ void Catalog::take(const Mutation& mutation, const TopicCreated& body) {
     id_gap_range_ = 0;
     insert_pair(Topic{source_of_pair(next_pair_), body.name, body.partition_count,
                       mutation.mutation_id, mutation.leader_epoch});
-    take(mutation, TopicConfigured{source_of_pair(next_pair_), body.policy, body.settings});
+    take(mutation,
+         TopicConfigured{source_of_pair(next_pair_), body.policy, body.settings, body.id_salt});
     ++next_pair_;
 }
 
@@ -358,6 +365,7 @@ void Catalog::insert_pair(Topic source) {
     twin.topic_id = source.topic_id.next();
     twin.name.append(DLQ_SUFFIX);
     twin.settings.clear();
+    twin.id_salt = 0;
     source.cleanup = cleanup_policy(source.settings);
     link_companion(source);
     MORTAR_ASSERT(!source.is_twin());
@@ -478,14 +486,14 @@ void Catalog::encode(ByteVector& into, ByteSpan annex) const {
         if (topic.is_twin()) continue;  // follows from its source
         writer.id(topic_id);
         put_name(writer, topic.name);
-        const bool has_settings = !topic.settings.empty();
+        const bool has_settings = !topic.settings.empty() || topic.id_salt != 0;
         writer.u16(static_cast<std::uint16_t>(topic.partition_count |
                                               (topic.added_count > 0 ? HAS_ADDED_PARTITIONS : 0) |
                                               (has_settings ? HAS_SETTINGS : 0)));
         if (topic.added_count > 0) writer.u16(topic.added_count);
         writer.id(topic.created_by);
         writer.id(topic.created_epoch);
-        if (has_settings) encode_settings(writer, topic.settings);
+        if (has_settings) encode_settings(writer, with_id_salt(topic.settings, topic.id_salt));
         if (topic.is_companion()) encode_compaction(writer, topic);
     }
     writer.u32(static_cast<std::uint32_t>(groups_.size()));
@@ -591,6 +599,7 @@ Result<void> Catalog::decode_topic(ByteReader& reader) {
     if (!sound)
         return damaged("the state holds an impossible topic " +
                        std::to_string(topic.topic_id.value));
+    topic.id_salt = take_id_salt(topic.settings);
     insert_pair(std::move(topic));
     return {};
 }

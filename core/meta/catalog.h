@@ -28,6 +28,7 @@
 #include "core/base/topic_settings.h"
 #include "core/meta/acl_table.h"
 #include "core/meta/group_id_pool.h"
+#include "core/meta/id_salt.h"
 #include "core/meta/token_table.h"
 #include "core/meta/topic_compaction.h"
 #include "core/meta/topic_ids.h"
@@ -55,6 +56,10 @@ Result<void> check_topic_name(std::string_view name, bool dlq_allowed);
 Result<void> check_group_name(std::string_view name);
 // In addition, for a topic or group that is about to be created. Stored names may break this rule.
 Result<void> check_new_name(std::string_view name);
+// The names of Kafka's internal topics. A tool that found an ordinary topic there would take it for Kafka's. Stored topics may have them.
+bool is_reserved_topic_name(std::string_view name);
+inline constexpr const char* RESERVED_NAME_REFUSAL =
+    "the name is reserved, because it belongs to an internal topic of Kafka";
 
 struct Topic {
     TopicId topic_id;
@@ -68,6 +73,7 @@ struct Topic {
     CleanupPolicy cleanup = {};     // follows from the settings
     TopicCompaction compaction = {};
     TopicId companion_of = {};  // of a companion: its source, which may have been deleted
+    IdSalt id_salt = 0;
     std::uint16_t initial_count() const {
         return static_cast<std::uint16_t>(partition_count - added_count);
     }
@@ -128,6 +134,7 @@ struct TopicCreated {
     // These need storage format 4. Without settings, the policy is the default.
     RetentionPolicy policy = {};
     TopicSettings settings = {};
+    IdSalt id_salt = 0;  // MetadataLog::propose draws it
     bool operator==(const TopicCreated&) const = default;
 };
 struct TopicDeleted {  // the source's id; its twin and the groups of both go too
@@ -214,6 +221,7 @@ struct TopicConfigured {
     TopicId topic_id;
     RetentionPolicy policy;
     TopicSettings settings;
+    IdSalt id_salt = 0;  // MetadataLog::propose copies it from the topic
     bool operator==(const TopicConfigured&) const = default;
 };
 using MutationBody =

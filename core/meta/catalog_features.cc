@@ -167,7 +167,7 @@ Result<void> Catalog::check(const PartitionsAdded& body) const {
 }
 
 Result<void> Catalog::check(const TopicConfigured& body) const {
-    MORTAR_TRY(check_settings(body.settings));
+    MORTAR_TRY(check_settings(with_id_salt(body.settings, body.id_salt)));
     const Topic* topic = find_topic(body.topic_id);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "no topic has that id");
     if (!topic->is_twin() && !topic->is_internal()) return {};
@@ -252,6 +252,7 @@ void Catalog::take(const Mutation& mutation, const TopicConfigured& body) {
     take(mutation, RetentionSet{body.topic_id, body.policy});
     Topic& topic = topics_.at(body.topic_id);
     topic.settings = body.settings;
+    topic.id_salt = body.id_salt;
     topic.cleanup = cleanup_policy(body.settings);
 }
 
@@ -292,6 +293,7 @@ void Catalog::lower_to_format_3() {
     id_gap_range_ = 0;
     for (auto& [topic_id, topic] : topics_) {
         topic.settings.clear();
+        topic.id_salt = 0;
         topic.cleanup = {};
     }
 }

@@ -80,10 +80,11 @@ struct Describe {
     std::string operator()(const TopicCreated& body) const {
         return "name=" + quoted(body.name) +
                " partition_count=" + std::to_string(body.partition_count) +
-               settings_text(body.settings);
+               settings_text(with_id_salt(body.settings, body.id_salt));
     }
     std::string operator()(const TopicConfigured& body) const {
-        return (*this)(RetentionSet{body.topic_id, body.policy}) + settings_text(body.settings);
+        return (*this)(RetentionSet{body.topic_id, body.policy}) +
+               settings_text(with_id_salt(body.settings, body.id_salt));
     }
     std::string operator()(const PartitionsAdded& body) const {
         return "topic_id=" + std::to_string(body.topic_id.value) +
@@ -224,8 +225,9 @@ bool dump_metadata_snapshot(ByteSpan file, const std::string& path, const DumpLi
     for (const auto& [topic_id, topic] : catalog->topics()) {
         line("topic_id=" + std::to_string(topic_id.value) + " name=" + quoted(topic.name) +
              " partition_count=" + std::to_string(topic.partition_count) +
-             " created_by=" + std::to_string(topic.created_by.value) + " created_epoch=" +
-             std::to_string(topic.created_epoch.value) + settings_text(topic.settings));
+             " created_by=" + std::to_string(topic.created_by.value) +
+             " created_epoch=" + std::to_string(topic.created_epoch.value) +
+             settings_text(with_id_salt(topic.settings, topic.id_salt)));
     }
     for (const auto& [group_id, group] : catalog->groups()) {
         std::vector<MemberId> members;

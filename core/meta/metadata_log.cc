@@ -22,7 +22,8 @@ class DiskMetadataLog final : public MetadataLog {
           events_(*this),
           store_(env, snapshot_records, state_, status_, events_),
           syncer_(env, status_, events_, store_),
-          proposer_(env, state_, status_, events_, store_, syncer_) {
+          proposer_(env, state_, status_, events_, store_, syncer_),
+          salts_(env.rng.stream("metadata.salts")) {
         if (features.block_layout) store_.use_blocks();
     }
 
@@ -63,7 +64,9 @@ class DiskMetadataLog final : public MetadataLog {
         return proposer_.propose(fiber, conflicts,
                                  [&](const Catalog& projected) -> Result<MutationBody> {
                                      MORTAR_TRY(check_authorization(*this, fiber));
-                                     return make(projected);
+                                     MutationBody body = MORTAR_TRY(make(projected));
+                                     set_id_salt(body, projected);
+                                     return body;
                                  });
     }
     std::size_t proposal_window() const override { return proposer_.window(); }
@@ -102,6 +105,7 @@ class DiskMetadataLog final : public MetadataLog {
     Result<void> close(Fiber& fiber) override;
 
   private:
+    void set_id_salt(MutationBody& body, const Catalog& projected);
     Result<void> await_lull(Fiber& fiber);
 
     Env& env_;
@@ -113,7 +117,21 @@ class DiskMetadataLog final : public MetadataLog {
     MetadataStore store_;
     MetadataSyncer syncer_;
     MetadataProposer proposer_;
+    Rng salts_;
 };
+
+void DiskMetadataLog::set_id_salt(MutationBody& body, const Catalog& projected) {
+    // With it, no salted id equals one without a salt.
+    constexpr IdSalt TOP_BIT = IdSalt{1} << 63;
+    if (auto* configured = std::get_if<TopicConfigured>(&body)) {
+        const Topic* topic = projected.find_topic(configured->topic_id);
+        if (topic != nullptr) configured->id_salt = topic->id_salt;
+    } else if (auto* created = std::get_if<TopicCreated>(&body)) {
+        const bool is_internal = created->name.starts_with('$');
+        if (!is_internal && projected.features().topic_settings && are_salts_known())
+            created->id_salt = salts_.next() | TOP_BIT;
+    }
+}
 
 Result<void> DiskMetadataLog::recover(Fiber& fiber,
                                       const std::function<Result<void>(Fiber&)>& before_repair) {

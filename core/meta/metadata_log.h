@@ -84,6 +84,9 @@ class MetadataLog : public ReplicatedLog {
     Authorization::Table& authorizations() { return authorizations_; }
     const Authorization::Table& authorizations() const { return authorizations_; }
 
+    // A new topic gets a salt (id_salt.h) only if this says that all nodes know salts. Otherwise they would disagree on its id.
+    void set_salt_check(std::function<bool()> check) { are_salts_known_ = std::move(check); }
+
     // What is committed.
     virtual const Catalog& catalog() const = 0;
     // Topics that exist once the tail, or a part of it, is committed. They may have been committed, and have records.
@@ -125,7 +128,11 @@ class MetadataLog : public ReplicatedLog {
     // Writes out what was appended.
     virtual Result<void> close(Fiber& fiber) = 0;
 
+  protected:
+    bool are_salts_known() const { return are_salts_known_ && are_salts_known_(); }
+
   private:
+    std::function<bool()> are_salts_known_;
     Authorization::Table authorizations_;
 };
 

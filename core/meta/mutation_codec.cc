@@ -28,9 +28,10 @@ std::vector<Id> take_ids(ByteReader& reader) {
 void put(ByteWriter& writer, const TopicCreated& body) {
     put_name(writer, body.name);
     writer.u16(body.partition_count);
-    if (body.settings.empty()) return;
+    const TopicSettings stored = with_id_salt(body.settings, body.id_salt);
+    if (stored.empty()) return;
     encode_policy(writer, body.policy);
-    encode_settings(writer, body.settings);
+    encode_settings(writer, stored);
 }
 void put(ByteWriter& writer, const TopicDeleted& body) {
     writer.id(body.topic_id);
@@ -123,7 +124,7 @@ void put(ByteWriter& writer, const PartitionsAdded& body) {
 }
 void put(ByteWriter& writer, const TopicConfigured& body) {
     put(writer, RetentionSet{body.topic_id, body.policy});
-    encode_settings(writer, body.settings);
+    encode_settings(writer, with_id_salt(body.settings, body.id_salt));
 }
 void put(ByteWriter& writer, const CredentialChanged& body) {
     body.encode(writer);
@@ -153,6 +154,7 @@ void take_body(ByteReader& reader, TopicCreated& body) {
     body.policy = decode_policy(reader);
     body.settings = decode_settings(reader);
     if (body.settings.empty()) (void)reader.bytes(reader.remaining() + 1);  // marks it failed
+    body.id_salt = take_id_salt(body.settings);
 }
 void take_body(ByteReader& reader, TopicDeleted& body) {
     body.topic_id = reader.id<TopicId>();
@@ -246,6 +248,7 @@ void take_body(ByteReader& reader, TopicConfigured& body) {
     body.topic_id = reader.id<TopicId>();
     body.policy = decode_policy(reader);
     body.settings = decode_settings(reader);
+    body.id_salt = take_id_salt(body.settings);
 }
 void take_body(ByteReader& reader, CredentialChanged& body) {
     body = CredentialChanged::decode(reader);
@@ -278,8 +281,9 @@ Result<MutationBody> decode_as(ByteSpan payload) {
 // Upper bound of the variable part, before anything is copied or squeezed into a length field.
 struct PayloadSize {
     std::size_t operator()(const TopicCreated& body) const {
+        const TopicSettings stored = with_id_salt(body.settings, body.id_salt);
         return 4 + body.name.size() +
-               (body.settings.empty() ? 0 : RETENTION_POLICY_BYTES + settings_bytes(body.settings));
+               (stored.empty() ? 0 : RETENTION_POLICY_BYTES + settings_bytes(stored));
     }
     std::size_t operator()(const TopicDeleted&) const { return 2; }
     std::size_t operator()(const GroupCreated& body) const {
@@ -322,7 +326,8 @@ struct PayloadSize {
     std::size_t operator()(const BackupEnded&) const { return 8; }
     std::size_t operator()(const PartitionsAdded&) const { return 5; }
     std::size_t operator()(const TopicConfigured& body) const {
-        return 2 + RETENTION_POLICY_BYTES + settings_bytes(body.settings);
+        return 2 + RETENTION_POLICY_BYTES +
+               settings_bytes(with_id_salt(body.settings, body.id_salt));
     }
     std::size_t operator()(const CredentialChanged& body) const { return body.encoded_bytes(); }
     std::size_t operator()(const AclsChanged& body) const { return body.encoded_bytes(); }

@@ -57,6 +57,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_FORMAT_4 = 6;
 inline constexpr std::uint16_t PEER_VERSION_OF_PROBES = 7;
 // From this version on, EPOCH_END_REPLY can carry given_through.
 inline constexpr std::uint16_t PEER_VERSION_OF_GIVEN_THROUGH = 7;
+// From this version on, a node puts a topic's salt into its Kafka id (core/meta/id_salt.h).
+inline constexpr std::uint16_t PEER_VERSION_OF_ID_SALTS = 7;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {

@@ -8,10 +8,10 @@ namespace mortar {
 namespace {
 
 Result<void> check_settings_size(std::size_t bytes) {
-    if (bytes <= TOPIC_SETTINGS_BYTES_MAX) return {};
+    constexpr std::size_t BYTES_MAX = TOPIC_SETTINGS_BYTES_MAX - ID_SALT_BYTES;
+    if (bytes <= BYTES_MAX) return {};
     return make_error(ErrorCode::INVALID_CONFIG, "the settings of a topic take at most " +
-                                                     std::to_string(TOPIC_SETTINGS_BYTES_MAX) +
-                                                     " bytes");
+                                                     std::to_string(BYTES_MAX) + " bytes");
 }
 
 Result<std::string> changed_list(const TopicSettings& settings, const SettingDefinition& setting,

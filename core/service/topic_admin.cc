@@ -7,7 +7,7 @@ namespace mortar {
 namespace {
 
 TopicReceipt receipt_for(const Topic& topic, bool is_new = false) {
-    return {topic.topic_id, topic.partition_count, topic.created_by, is_new};
+    return {topic.topic_id, topic.partition_count, topic.created_by, is_new, topic.id_salt};
 }
 
 Result<ChangedSettings> reconfigured(const Topic& topic, const TopicConfiguration& configuration) {
@@ -40,6 +40,8 @@ Result<TopicReceipt> TopicAdmin::create(Fiber& fiber, const TopicCreation& creat
     if (const Topic* topic = catalog().find_topic(creation.name))
         return existing(fiber, topic->topic_id, wanted);
     MORTAR_TRY(check_new_name(creation.name));
+    if (is_reserved_topic_name(creation.name))
+        return make_error(ErrorCode::INVALID_TOPIC, RESERVED_NAME_REFUSAL);
     const std::uint16_t count = wanted == 0 ? partition_default_count_ : wanted;
     const ChangedSettings initial = MORTAR_TRY(change_settings({}, creation.settings, count));
     TopicId topic_id;

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "core/base/ids.h"
+#include "core/meta/id_salt.h"
 
 namespace mortar {
 
@@ -67,6 +68,7 @@ struct TopicReceipt {
     std::uint16_t partition_count = 0;
     MutationId created_by = {};
     bool is_new = false;  // this request created it
+    IdSalt id_salt = 0;
 };
 
 }  // namespace mortar

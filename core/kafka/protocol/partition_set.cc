@@ -5,19 +5,18 @@
 #include "core/kafka/protocol/topic_names.h"
 
 namespace mortar::kafka {
-namespace {
 
 const Topic* topic_with_uuid(const Uuid& id, const Catalog& catalog) {
     const Topic* topic = catalog.find_topic(TopicId(load_be<std::uint32_t>(&id[4])));
-    return topic != nullptr && uuid_of(topic->topic_id, topic->created_by) == id ? topic : nullptr;
+    return topic != nullptr && uuid_of(*topic) == id ? topic : nullptr;
 }
 
-}  // namespace
-
-Uuid uuid_of(TopicId topic_id, MutationId created_by) {
+// librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
+// metadata alone, and not on the cluster id, which a blank node lacks and a restore changes.
+Uuid uuid_of(TopicId topic_id, MutationId created_by, IdSalt salt) {
     Uuid id{std::byte{1}};  // Kafka reserves the lowest ids
     store_be(&id[4], std::uint32_t{topic_id.value});
-    store_be(&id[8], std::uint64_t{created_by.value});
+    store_be(&id[8], std::uint64_t{created_by.value ^ salt});
     return id;
 }
 
@@ -46,7 +45,7 @@ PartitionsByTopic to_topic_list(const PartitionSet& partitions, const Catalog& c
     for (const PartitionKey key : partitions) {
         const Topic* topic = catalog.find_topic(key.topic_id);
         if (topic == nullptr) continue;
-        const Uuid id = uuid_of(topic->topic_id, topic->created_by);
+        const Uuid id = uuid_of(*topic);
         if (topics.empty() || topics.back().id != id)
             topics.push_back({kafka_topic_name(topic->name).value_or(topic->name), {}, id});
         topics.back().partitions.push_back(key.partition.value);

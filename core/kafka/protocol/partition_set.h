@@ -11,7 +11,12 @@ namespace mortar::kafka {
 using PartitionSet = std::set<PartitionKey>;
 
 // The id by which Kafka clients know a topic.
-Uuid uuid_of(TopicId topic_id, MutationId created_by);
+Uuid uuid_of(TopicId topic_id, MutationId created_by, IdSalt salt);
+inline Uuid uuid_of(const Topic& topic) {
+    return uuid_of(topic.topic_id, topic.created_by, topic.id_salt);
+}
+// Null if no topic has this id.
+const Topic* topic_with_uuid(const Uuid& id, const Catalog& catalog);
 // Null if no topic has this Kafka name.
 const Topic* topic_named(std::string_view name, const Catalog& catalog);
 

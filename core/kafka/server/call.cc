@@ -29,8 +29,6 @@ bool is_granted(const ConnectedCaller& access, Right right, ResourceKind kind,
 
 }  // namespace
 
-// librdkafka accepts a lower partition count only with a new id, and franz-go stops at one. So the id depends on committed
-// metadata alone, and not on the cluster id, which a blank node lacks.
 std::vector<BrokerAddress> Call::brokers() const {
     std::vector<BrokerAddress> addresses;
     for (const auto& [node_id, broker] : node.brokers.live()) {
@@ -109,8 +107,7 @@ FoundTopic Call::find_any_topic(std::string_view name) const {
     if (!native) return {Code::UNKNOWN_TOPIC_OR_PARTITION};
     const Topic* topic = node.catalog().find_topic(*native);
     if (topic == nullptr) return {Code::UNKNOWN_TOPIC_OR_PARTITION, std::move(*native)};
-    return {Code::NONE, std::move(*native), topic->topic_id, topic->partition_count,
-            topic->created_by};
+    return FoundTopic::of(*topic);
 }
 
 FoundTopic Call::find_topic(std::string_view name, Right right) const {
@@ -120,9 +117,8 @@ FoundTopic Call::find_topic(std::string_view name, Right right) const {
 }
 
 FoundTopic Call::find_topic(const Uuid& id, Right right) const {
-    const Topic* topic = node.catalog().find_topic(TopicId(load_be<std::uint32_t>(&id[4])));
-    if (topic == nullptr || uuid_of(topic->topic_id, topic->created_by) != id)
-        return {Code::UNKNOWN_TOPIC_ID};
+    const Topic* topic = topic_with_uuid(id, node.catalog());
+    if (topic == nullptr) return {Code::UNKNOWN_TOPIC_ID};
     // An id reaches only the topics that a name does.
     FoundTopic found = find_topic(kafka_topic_name(topic->name).value_or(""), right);
     if (found.code == Code::TOPIC_AUTHORIZATION_FAILED) return {found.code};

@@ -20,9 +20,16 @@ struct FoundTopic {
     TopicId topic_id = {};
     std::uint16_t partition_count = 0;
     MutationId created_by = {};
+    IdSalt id_salt = 0;
 
+    static FoundTopic of(const Topic& topic) {
+        return {Code::NONE,       topic.name,   topic.topic_id, topic.partition_count,
+                topic.created_by, topic.id_salt};
+    }
     // Zero unless it was found.
-    Uuid uuid() const { return code == Code::NONE ? uuid_of(topic_id, created_by) : Uuid(); }
+    Uuid uuid() const {
+        return code == Code::NONE ? uuid_of(topic_id, created_by, id_salt) : Uuid();
+    }
     Code code_of(std::int32_t index) const {
         if (code != Code::NONE) return code;
         return index >= 0 && index < partition_count ? Code::NONE

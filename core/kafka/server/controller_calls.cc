@@ -139,6 +139,7 @@ Result<CallOutcome> read_outcome(ByteReader& in) {
     if (outcome.in_sync.empty()) return malformed_call();
     if (in.remaining() > 0)
         outcome.topic = {in.id<TopicId>(), in.u16(), in.id<MutationId>(), in.u8() != 0};
+    if (in.remaining() > 0) outcome.topic.id_salt = in.u64();
     return outcome;
 }
 
@@ -179,6 +180,7 @@ ByteVector encode_outcome(std::uint64_t call_id, const Result<CallOutcome>& outc
         out.u16(topic.partition_count);
         out.id(topic.created_by);
         out.u8(topic.is_new ? 1 : 0);
+        if (topic.id_salt != 0) out.u64(topic.id_salt);
     }
     return bytes;
 }

@@ -197,6 +197,29 @@ class Client {
         EXPECT_FALSE(receive().failed());
         EXPECT_EQ(use_topic(), 4);
     }
+    // Of partition 0.
+    std::int64_t end_of_epoch(std::int32_t wanted) {
+        send(ApiKey::OFFSET_FOR_LEADER_EPOCH, 2, [wanted](Writer& out) {
+            write_topic(out);
+            out.count(1);
+            for (const std::int32_t field : {0, -1, wanted})
+                out.i32(field);
+        });
+        Reader in = receive();
+        (void)std::tuple{in.i32(), in.i32(), in.string(), in.i32(), in.i16(), in.i32(), in.i32()};
+        return in.i64();
+    }
+    Code replace_settings() {
+        send(ApiKey::ALTER_CONFIGS, 0, [](Writer& out) {
+            out.count(1);
+            out.i8(2);  // a topic
+            out.string("t");
+            out.count(0);
+            out.i8(0);
+        });
+        Reader in = receive();
+        return std::get<Code>(std::tuple{in.i32(), in.i32(), Code{in.i16()}});
+    }
 
   private:
     static void write_topic(Writer& out) {
@@ -279,6 +302,48 @@ TEST_F(KafkaListener, a_follower_creates_a_topic_and_refers_producers_to_the_lea
         Client client = connect(fiber, 1);
         client.send_produce(1);
         EXPECT_EQ(client.produced().first, Code::NOT_LEADER_OR_FOLLOWER);
+    });
+}
+
+TEST_F(KafkaListener, a_topic_keeps_its_salt_and_its_successor_gets_another) {
+    run([&](Fiber& fiber) {
+        const auto salt = [this] { return brokers[0]->catalog().find_topic("t")->id_salt; };
+        Client client = connect(fiber);
+        const IdSalt first = salt();
+        EXPECT_NE(first, 0U);
+        EXPECT_EQ(client.replace_settings(), Code::NONE);
+        EXPECT_EQ(salt(), first);
+        client.replace_topic();
+        EXPECT_NE(salt(), first);
+        EXPECT_NE(salt(), 0U);
+    });
+}
+
+TEST_F(KafkaListener, a_topic_gets_no_salt_while_a_node_of_an_older_release_may_return) {
+    peer_versions[2] = peer::PEER_VERSION_OF_FORMAT_4;
+    kill(2);
+    restart(2);
+    world.run_for(seconds(5));
+    kill(2);
+    run([&](Fiber& fiber) { connect(fiber); });
+    EXPECT_EQ(brokers[0]->catalog().find_topic("t")->id_salt, 0U);
+}
+
+TEST_F(KafkaListener, epoch_0_is_the_first_one_of_each_topic) {
+    run([&](Fiber& fiber) { connect(fiber); });
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
+        kill(i);
+        restart(i);
+    }
+    world.run_for(seconds(10));
+    app.restart();
+    run([&](Fiber& fiber) {
+        Client client = connect(fiber);
+        client.replace_topic();
+        EXPECT_GT(brokers[0]->catalog().find_topic("t")->created_epoch, LeaderEpoch(1));
+        client.send_produce(1);
+        EXPECT_EQ(client.produced().first, Code::NONE);
+        EXPECT_EQ(client.end_of_epoch(0), 1);
     });
 }
 

@@ -26,15 +26,15 @@ struct TopicSummary {
     FoundTopic found;
 };
 
-// All partitions have the same leader and replicas.
+// All partitions have the same leader and replicas. Tools take the first replica for the preferred leader.
 MetadataResponse::Partition placement_of(const Call& call, const std::vector<NodeId>& in_sync) {
     const Node& node = call.node;
     const std::vector<BrokerAddress> brokers = call.brokers();
     const auto replicas = std::make_shared<MetadataResponse::Replicas>();
-    for (const PeerConfig& peer : node.config.peers) {
-        replicas->all.push_back(peer.node_id.value);
-        if (std::ranges::count(brokers, peer.node_id.value, &BrokerAddress::node_id) == 0)
-            replicas->offline.push_back(peer.node_id.value);
+    for (const NodeId each : node.config.leader_priority) {
+        replicas->all.push_back(each.value);
+        if (std::ranges::count(brokers, each.value, &BrokerAddress::node_id) == 0)
+            replicas->offline.push_back(each.value);
     }
     for (const NodeId each : in_sync)
         replicas->in_sync.push_back(each.value);
@@ -51,10 +51,7 @@ std::vector<TopicSummary> visible_topics(const Call& call) {
     for (const auto& [topic_id, topic] : call.node.catalog().topics()) {
         if (topic.is_twin() || !call.has_right(Right::SEE, topic.name)) continue;
         if (std::optional<std::string> name = kafka_topic_name(topic.name))
-            topics.push_back(
-                {std::move(name),
-                 uuid_of(topic_id, topic.created_by),
-                 {Code::NONE, topic.name, topic_id, topic.partition_count, topic.created_by}});
+            topics.push_back({std::move(name), uuid_of(topic), FoundTopic::of(topic)});
     }
     return topics;
 }
@@ -102,6 +99,8 @@ std::vector<TopicSummary> named_topics(Call& call,
                 found.code = Code::LEADER_NOT_AVAILABLE;
             } else if (may_create && !call.require(Right::CREATE, found.native_name)) {
                 found.code = Code::TOPIC_AUTHORIZATION_FAILED;
+            } else if (may_create && is_reserved_topic_name(name)) {
+                found.code = Code::INVALID_TOPIC_EXCEPTION;
             } else if (may_create) {
                 to_create.push_back(topics.size());
             }

@@ -130,7 +130,7 @@ OffsetsByTopic all_offsets(const Call& call, const Offsets& offsets) {
         const Topic* topic = topic_of(offset, call.node.catalog());
         if (topic == nullptr || !call.has_right(Right::SEE, topic->name)) continue;
         TopicOffsets& of_topic =
-            found[{kafka_topic_name(topic->name).value_or(topic->name), uuid_of(topic->topic_id, topic->created_by)}];
+            found[{kafka_topic_name(topic->name).value_or(topic->name), uuid_of(*topic)}];
         of_topic.topic_id = topic->topic_id;
         of_topic.partitions[offset.first.partition.value] = offset.second;
     }

@@ -76,6 +76,7 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
                   "Topic '" + std::string(topic.name) + "' already exists."};
     if (found.code == Code::NONE) return exists;
     if (found.code != Code::UNKNOWN_TOPIC_OR_PARTITION) return Status{found.code};
+    if (is_reserved_topic_name(topic.name)) return {Code::INVALID_REQUEST, RESERVED_NAME_REFUSAL};
     std::uint16_t partition_count = 0;
     SettingChanges settings;
     Status status = check_shape(topic, call.node.config, partition_count);
@@ -90,7 +91,8 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
             milliseconds(request.timeout_ms));
         if (!created.ok()) return controller_status(created.error());
         if (!created->topic.is_new) return exists;
-        result.id = uuid_of(created->topic.topic_id, created->topic.created_by);
+        result.id =
+            uuid_of(created->topic.topic_id, created->topic.created_by, created->topic.id_salt);
     }
     if (!call.has_right(Right::SEE_SETTINGS, found.native_name)) {
         result.configs_code = Code::TOPIC_AUTHORIZATION_FAILED;

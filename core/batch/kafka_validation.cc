@@ -30,14 +30,19 @@ void TimestampRange::include(std::int64_t timestamp) {
     highest = std::max(highest, timestamp);
 }
 
-Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch) {
+Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch,
+                                       const SizeLimits& limits) {
     BatchSummary summary;
     BatchCursor cursor(batch, &pool);
     while (MORTAR_TRY(cursor.next(yielder))) {
+        if (cursor.message_bytes() > summary.largest_message_bytes) {
+            summary.largest_message_bytes = cursor.message_bytes();
+            summary.largest_message_index = cursor.index();
+        }
+        summary.body_bytes += cursor.body_bytes();
+        if (!limits.admit(summary)) return summary;
         MORTAR_TRY(cursor.check(yielder));
         if (cursor.offset_delta() != cursor.index()) summary.has_consecutive_offsets = false;
-        summary.largest_message_bytes =
-            std::max(summary.largest_message_bytes, cursor.message_bytes());
         summary.has_null_key |= cursor.has_null_key();
         summary.timestamps.include(cursor.timestamp_unix_ms());
         if (!cursor.has_null_key()) summary.keyed_timestamps.include(cursor.timestamp_unix_ms());

@@ -21,6 +21,8 @@ struct BatchSummary {
     TimestampRange timestamps;
     TimestampRange keyed_timestamps;
     std::size_t largest_message_bytes = 0;
+    std::uint32_t largest_message_index = 0;
+    std::uint64_t body_bytes = 0;  // of all keys, values and headers
     std::uint64_t decompressed_bytes = 0;
     bool has_consecutive_offsets = true;
     bool has_null_key = false;
@@ -29,7 +31,21 @@ struct BatchSummary {
     bool has_portable_compression = true;
 };
 
+// For the fields of BatchSummary.
+struct SizeLimits {
+    std::uint64_t message_bytes_max = UINT64_MAX;
+    std::uint64_t body_bytes_max = UINT64_MAX;
+
+    bool admit(const BatchSummary& summary) const {
+        return summary.largest_message_bytes <= message_bytes_max &&
+               summary.body_bytes <= body_bytes_max;
+    }
+};
+
 // Checks every message in one pass, without holding any. Its errors are those of BatchCursor.
-Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch);
+// It stops at the first length that exceeds a limit, before it decompresses that message. So a caller that gives limits must
+// refuse the batch unless they admit the result.
+Result<BatchSummary> validate_messages(Yielder& yielder, CodecPool& pool, const BatchView& batch,
+                                       const SizeLimits& limits = {});
 
 }  // namespace mortar::kafka

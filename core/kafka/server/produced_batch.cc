@@ -58,9 +58,12 @@ class BatchAppender {
         if (!call_.node.catalog().features().kafka)
             return refuse({Code::UNSUPPORTED_FOR_MESSAGE_FORMAT,
                            "Kafka producers need storage format 3: run mortarmq cluster upgrade"});
+        const RecordRules first_rules = topic_rules();
+        if (const Status status = first_rules.check_sent(batch_.sent.size()); !status.ok())
+            return refuse_unread(status, first_rules);
         if (call_.node.catalog().features().stored_batches &&
             batch_.sent.size() <= WholeBatch::BYTES_MAX) {
-            const std::optional<Status> status = MORTAR_TRY(append_whole());
+            const std::optional<Status> status = MORTAR_TRY(append_whole(first_rules));
             if (status) return *status;
         }
         if (view_.is_transactional()) return refuse(refusal_to_unpack());
@@ -83,11 +86,12 @@ class BatchAppender {
     }
 
     // Nothing if the batch has to be unpacked instead.
-    Result<std::optional<Status>> append_whole() {
-        const CodecRunner runner{env_.clock, call_.node.codecs, call_.node.codec_memory,
-                                 batch_.deadline, [this] { return check_term(); }};
+    Result<std::optional<Status>> append_whole(const RecordRules& first_rules) {
+        const CodecRunner runner = codec_runner();
         WholeBatch whole(batch_.sent, view_);
-        MORTAR_TRY(whole.validate(call_.fiber, runner));
+        MORTAR_TRY(whole.validate(call_.fiber, runner, first_rules.size_limits(view_)));
+        if (const Status status = first_rules.check_sizes(view_, whole.summary()); !status.ok())
+            return std::optional(refuse_unread(status, first_rules));
         bool can_stay_whole = whole.summary().has_portable_messages;
         if (!can_stay_whole && view_.is_transactional())
             return make_error(ErrorCode::MALFORMED_PAYLOAD, "a record has irregular lengths");
@@ -96,7 +100,7 @@ class BatchAppender {
             MORTAR_TRY(wait_for_turn({whole.stored_bytes(), had_turn}));
             const RecordRules rules = current_rules();
             if (const Status status = apply(rules, whole.summary()); !status.ok())
-                return std::optional(refuse(status));
+                return std::optional(refuse_records(status, rules));
             if (!whole.needs_rewrite(rules) || !needs_room())
                 return std::optional(publish({.whole = whole.seal(pending_->append_unix_ms)}));
             can_stay_whole =
@@ -113,8 +117,11 @@ class BatchAppender {
             const Result<BatchSummary> summary = unpacked.unpack(call_.node.codecs, view_);
             has_taken_long_ = unpacked.decompressed_bytes() > LONG_DECOMPRESSION_BYTES;
             if (!summary.ok()) return summary.error();
-            if (const Status status = apply(current_rules(), *summary); !status.ok())
-                return refuse(status);
+            const RecordRules rules = current_rules();
+            if (const Status status = apply(rules, *summary); !status.ok()) {
+                unpacked = {};
+                return refuse_records(status, rules);
+            }
             const BatchRequest batch = MORTAR_TRY(unpacked.translate(pending_->append_unix_ms));
             turn = {batch.stored_bytes(), true};
             if (!needs_room() || publisher_.admission().has_memory_for(turn.bytes))
@@ -138,6 +145,7 @@ class BatchAppender {
         }
         // No earlier batch will follow, so a partition that does not know the producer can start here.
         batch.origin.resumes = true;
+        if (is_unread_) MORTAR_ASSERT(verdict_on(batch) != BatchVerdict::Kind::NEXT);
         call_.response->hold();
         publisher_.publish(
             batch,
@@ -153,9 +161,19 @@ class BatchAppender {
         return make_error(ErrorCode::STALE_LEADER_EPOCH, "this node is no longer the leader");
     }
 
+    CodecRunner codec_runner() const {
+        return {env_.clock, call_.node.codecs, call_.node.codec_memory, batch_.deadline,
+                [this] { return check_term(); }};
+    }
+
+    RecordRules topic_rules() const {
+        const Topic* topic = call_.node.catalog().find_topic(batch_.key.topic_id);
+        return topic == nullptr ? RecordRules() : RecordRules(topic->settings);
+    }
+
+    // The retry of a stored batch succeeds, even if the settings or the time have changed.
     RecordRules current_rules() const {
         const Topic* topic = call_.node.catalog().find_topic(batch_.key.topic_id);
-        // The retry of a stored batch succeeds, even if the settings or the time have changed.
         if (topic == nullptr || topic->settings.empty() || !needs_room()) return {};
         return RecordRules(topic->settings);
     }
@@ -164,9 +182,13 @@ class BatchAppender {
         if (batch_.has_acks_all && !has_in_sync(rules.in_sync_count_min))
             return {Code::NOT_ENOUGH_REPLICAS,
                     "fewer nodes are in sync than the topic's min.insync.replicas"};
-        const auto now_unix_ms = static_cast<std::int64_t>(env_.clock.recent_wall_unix_ms());
-        pending_->append_unix_ms = rules.uses_append_time ? now_unix_ms : -1;
-        return rules.check(view_, summary, batch_.sent.size(), now_unix_ms);
+        checked_unix_ms_ = wall_unix_ms();
+        pending_->append_unix_ms = rules.uses_append_time ? checked_unix_ms_ : -1;
+        return rules.check(view_, summary, batch_.sent.size(), checked_unix_ms_);
+    }
+
+    std::int64_t wall_unix_ms() const {
+        return static_cast<std::int64_t>(env_.clock.recent_wall_unix_ms());
     }
 
     // As in Kafka, a minimum above the number of replicas means all of them. Every commit needs a majority anyway.
@@ -219,12 +241,16 @@ class BatchAppender {
     }
 
     bool is_behind_gap(const BatchRequest& batch) const {
+        return verdict_on(batch) == BatchVerdict::Kind::OUT_OF_ORDER;
+    }
+
+    // As the Publisher will judge it.
+    BatchVerdict::Kind verdict_on(const BatchRequest& batch) const {
         const Partition* partition = call_.node.partitions.find(batch.key);
-        if (partition == nullptr) return false;
+        if (partition == nullptr) return BatchVerdict::Kind::NEXT;
         BatchOrigin origin = batch.origin;
         origin.resumes = true;
-        return partition->windows().batches().check(origin, batch.count()).kind ==
-               BatchVerdict::Kind::OUT_OF_ORDER;
+        return partition->windows().batches().check(origin, batch.count()).kind;
     }
 
     // Whether the log lacks an earlier batch that the producer may still send.
@@ -261,6 +287,33 @@ class BatchAppender {
         }
     }
 
+    // A duplicate or a batch behind a gap gets its usual answer instead. It is never appended, so its head is enough for that.
+    Status refuse_unread(const Status& oversized, const RecordRules& rules) {
+        if (needs_room()) return refuse_records(oversized, rules);
+        const Result<void> may_publish = call_.node.gate.check_publish();
+        if (!may_publish.ok()) return status_of(may_publish.error());
+        const ByteSpan head = batch_.sent.subspan(BATCH_PREFIX_BYTES, STORED_HEAD_BYTES);
+        is_unread_ = true;
+        return publish({.whole = EncodedBatch{head, view_.count}});
+    }
+
+    // It reads the batch again to name the records at fault, so that a valid batch pays nothing for that.
+    Status refuse_records(const Status& invalid, const RecordRules& rules) {
+        const bool blames_records =
+            invalid.code == Code::INVALID_RECORD || invalid.code == Code::INVALID_TIMESTAMP;
+        if (!blames_records || batch_.fault_count_max == 0) return refuse(invalid);
+        RecordErrors faults;
+        const auto find = [&](Yielder& yielder) -> Result<void> {
+            faults = MORTAR_TRY(rules.find_faults(yielder, call_.node.codecs, view_,
+                                                  checked_unix_ms_, batch_.fault_count_max));
+            return {};
+        };
+        const Result<void> found = codec_runner().run(call_.fiber, view_, Compression::NONE, find);
+        if (!found.ok()) return status_of(found.error());
+        pending_->result().record_errors = std::move(faults);
+        return refuse(invalid);
+    }
+
     Status refuse(Status invalid) {
         call_.refusal = invalid.message;
         if (!is_retried(invalid.code)) batch_.transaction.note_refusal();
@@ -273,7 +326,9 @@ class BatchAppender {
     const ProducedBatch& batch_;
     std::unique_ptr<PendingBatch>& pending_;
     BatchView view_;
-    bool has_taken_long_ = false;  // to unpack it
+    std::int64_t checked_unix_ms_ = wall_unix_ms();  // what timestamps were last compared with
+    bool is_unread_ = false;                         // only its head is given to the Publisher
+    bool has_taken_long_ = false;                    // to unpack it
 };
 
 }  // namespace

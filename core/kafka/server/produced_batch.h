@@ -36,6 +36,7 @@ struct ProducedBatch {
     MonoTime turn_deadline;
     MonoTime deadline;  // for its validation and its commit
     ProduceTransaction& transaction;
+    std::size_t fault_count_max = 0;  // how many invalid records the response may name
 };
 
 // The caller holds the term. It takes `pending` unless it returns an error.

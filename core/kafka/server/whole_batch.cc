@@ -9,9 +9,10 @@ namespace mortar::kafka {
 
 static_assert(WholeBatch::BYTES_MAX <= RECORD_VALUE_BYTES_MAX);
 
-Result<void> WholeBatch::validate(Fiber& fiber, const CodecRunner& runner) {
+Result<void> WholeBatch::validate(Fiber& fiber, const CodecRunner& runner,
+                                  const SizeLimits& limits) {
     return runner.run(fiber, view_, Compression::NONE, [&](Yielder& yielder) -> Result<void> {
-        summary_ = MORTAR_TRY(validate_messages(yielder, runner.pool, view_));
+        summary_ = MORTAR_TRY(validate_messages(yielder, runner.pool, view_, limits));
         return {};
     });
 }

@@ -20,7 +20,8 @@ class WholeBatch {
     WholeBatch(ByteSpan sent, const BatchView& view)
         : view_(view), stored_(sent.subspan(BATCH_PREFIX_BYTES)) {}
 
-    Result<void> validate(Fiber& fiber, const CodecRunner& runner);
+    // The batch is of no further use unless the limits admit its summary.
+    Result<void> validate(Fiber& fiber, const CodecRunner& runner, const SizeLimits& limits);
     const BatchSummary& summary() const { return summary_; }
 
     // For the topic's codec, or so that every consumer reads the same messages at the same offsets. At most once.

@@ -1,6 +1,8 @@
 #include <gtest/gtest.h>
 
 #include "core/base/hash.h"
+#include "core/batch/kafka_rewrite.h"
+#include "core/kafka/protocol/partition_set.h"
 #include "core/kafka/protocol/record_rules.h"
 #include "core/kafka/server/controller_calls.h"
 #include "core/meta/catalog.h"
@@ -42,6 +44,30 @@ TEST(StoredSettings, need_format_4_and_survive_snapshots) {
     EXPECT_EQ(catalog.find_topic(ORDERS)->settings, (TopicSettings{{"segment.ms", "7"}}));
     commit(catalog, TopicConfigured{ORDERS, {}, {}});
     EXPECT_TRUE(catalog.find_topic(ORDERS)->settings.empty());
+}
+
+TEST(StoredSettings, carry_the_salt_in_a_form_that_older_releases_keep) {
+    constexpr IdSalt SALT = 0x80000000000000AB;
+    const auto bytes_of = [](const MutationBody& body) {
+        ByteVector bytes;
+        encode_mutation(bytes, body);
+        return bytes;
+    };
+    const TopicCreated created{"orders", 2, {}, {}, SALT};
+    EXPECT_EQ(bytes_of(created),
+              bytes_of(TopicCreated{"orders", 2, {}, {{"id.salt", "80000000000000ab"}}}));
+    Catalog catalog;
+    commit(catalog, FormatRaised{3});
+    EXPECT_TRUE(catalog.validate(created).is(ErrorCode::UPGRADE_REQUIRED));
+    commit(catalog, FormatRaised{4});
+    commit(catalog, created);
+    EXPECT_TRUE(catalog.find_topic(ORDERS)->settings.empty());
+    commit(catalog, TopicConfigured{ORDERS, {}, {{"segment.ms", "7"}}, SALT});
+    EXPECT_EQ(catalog.find_topic(ORDERS)->id_salt, SALT);
+    EXPECT_TRUE(set_one("id.salt", "80000000000000ab").is(ErrorCode::INVALID_CONFIG));
+    // A topic without a salt has the id that release 0.4.0 gave it.
+    EXPECT_EQ(to_hex(uuid_of(ORDERS, MutationId(3), 0)), "01000000000000010000000000000003");
+    EXPECT_EQ(to_hex(uuid_of(*catalog.find_topic(ORDERS))), "010000000000000180000000000000a8");
 }
 
 TEST(StoredSettings, accept_every_default) {
@@ -135,6 +161,58 @@ TEST(RulesOfRecords, report_the_timestamp_of_a_keyed_record_before_a_missing_key
     };
     EXPECT_EQ(code(1000, 2000), Code::INVALID_TIMESTAMP);
     EXPECT_EQ(code(2000, 1000), Code::INVALID_RECORD);
+}
+
+TEST(RulesOfRecords, name_the_records_that_break_them) {
+    const RecordRules rules(
+        TopicSettings{{"cleanup.policy", "compact"}, {SETTING_TIMESTAMP_DIFFERENCE, "10"}});
+    const ByteSpan key = as_byte_span("key");
+    const ByteVector sent = testing::batch_of(
+        {{1000, key}, {1000}, {989, key}, {-1, key}, {1011, key}, {2000}, {1010, key}});
+    const auto named = [&](std::size_t count_max) {
+        Yielder never;
+        CodecPool pool;
+        const RecordErrors faults =
+            rules.find_faults(never, pool, open_produced_batch(sent).value(), 1000, count_max)
+                .value();
+        std::vector<std::int32_t> indexes;
+        for (const ProduceResponse::RecordError& fault : faults)
+            indexes.push_back(fault.index);
+        return indexes;
+    };
+    EXPECT_EQ(named(100), (std::vector{1, 2, 4, 5}));
+    EXPECT_EQ(named(2), (std::vector{1, 2}));
+}
+
+TEST(RulesOfRecords, refuse_an_oversized_record_before_it_is_decompressed) {
+    const ByteVector large(8U << 20);
+    const ByteVector sent = testing::batch_of({{1}, {1, std::nullopt, ByteSpan(large)}, {1}});
+    const RecordRules for_records(TopicSettings{{SETTING_DECOMPRESSED_BYTES, "1000"}});
+    const RecordRules for_batches(
+        TopicSettings{{SETTING_BATCH_BYTES, "1000000"}, {SETTING_COMPRESSION, "uncompressed"}});
+    CodecPool pool;
+    for (const Compression codec :
+         {Compression::GZIP, Compression::SNAPPY, Compression::LZ4, Compression::ZSTD}) {
+        Yielder never;
+        ByteVector stored;
+        ASSERT_TRUE(
+            rewrite_batch(never, pool, open_produced_batch(sent).value(), {codec}, stored).value());
+        const BatchView batch = view_batch(stored).value();
+        Yielder bounded([](std::uint64_t total_bytes) -> Result<void> {
+            if (total_bytes <= 1U << 20) return {};
+            return make_error(ErrorCode::LIMIT_REACHED);
+        });
+        for (const auto& [rules, code] : {std::pair(&for_records, Code::INVALID_RECORD),
+                                          std::pair(&for_batches, Code::MESSAGE_TOO_LARGE)}) {
+            const Result<BatchSummary> summary =
+                validate_messages(bounded, pool, batch, rules->size_limits(batch));
+            ASSERT_TRUE(summary.ok()) << name_of(codec);
+            EXPECT_EQ(rules->check_sizes(batch, *summary).code, code);
+        }
+        const RecordErrors faults = for_records.find_faults(bounded, pool, batch, 1, 100).value();
+        ASSERT_EQ(faults.size(), 1U);
+        EXPECT_EQ(faults.front().index, 1);
+    }
 }
 
 TEST(ControllerCalls, keep_the_bytes_of_peer_protocol_5) {

@@ -87,7 +87,7 @@ struct ProduceRequest {
 struct ProduceResponse {
     struct RecordError {
         std::int32_t index = 0;
-        std::string message;
+        std::string_view message;  // a literal, because a response can have very many
     };
     struct Partition {
         std::int32_t index = 0;

@@ -11,6 +11,9 @@ namespace {
 constexpr Duration PRODUCE_TIMEOUT_MAX = seconds(600);
 // About what a topic or a partition takes in the response, without its text.
 constexpr std::size_t PRODUCE_RESULT_BYTES = 36;
+constexpr std::int16_t FIRST_PRODUCE_WITH_RECORD_ERRORS = 8;
+// Of one response. Beyond it, a batch names only its first invalid record.
+constexpr std::size_t RECORD_ERROR_COUNT_MAX = 100'000;
 
 // Without acknowledgements nobody waits, and a refused batch would be lost.
 Duration timeout_of(const ProduceRequest& request) {
@@ -114,7 +117,7 @@ class Produce {
         const PartitionKey key = topic.key(batch.partition);
         std::unique_ptr<PendingBatch> pending = make_pending(batch);
         Status status = check_request();
-        if (status.ok()) status.code = topic.code_of(batch.partition);
+        if (status.ok()) status = check_target(topic, batch.partition);
         if (status.ok()) status.code = transaction_.open();
         if (status.ok() && batch.is_too_large) {
             transaction_.note_refusal();
@@ -131,6 +134,22 @@ class Produce {
         if (status.ok()) result.log_start = log_start(key);
         call_.response->expect(PRODUCE_RESULT_BYTES + status.message.size());
         result.status.message = std::move(status.message);
+        record_error_count_ += result.record_errors.size();
+        for (const ProduceResponse::RecordError& error : result.record_errors)
+            call_.response->expect(sizeof(error) + error.message.size());
+    }
+
+    // A producer would wait for an unknown topic to appear.
+    static Status check_target(const FoundTopic& topic, std::int32_t index) {
+        if (topic.code == Code::UNKNOWN_TOPIC_OR_PARTITION &&
+            is_reserved_topic_name(topic.native_name))
+            return {Code::INVALID_TOPIC_EXCEPTION, RESERVED_NAME_REFUSAL};
+        return {topic.code_of(index)};
+    }
+
+    std::size_t fault_count_max() const {
+        if (call_.version < FIRST_PRODUCE_WITH_RECORD_ERRORS || request_.acks == 0) return 0;
+        return RECORD_ERROR_COUNT_MAX - std::min(record_error_count_, RECORD_ERROR_COUNT_MAX - 1);
     }
 
     // For the latest result.
@@ -168,7 +187,8 @@ class Produce {
             .has_acks_all = request_.acks == -1,
             .turn_deadline = began_at_ + (responds_early ? timeout_ / 2 : timeout_),
             .deadline = received_at_ + timeout_,
-            .transaction = transaction_};
+            .transaction = transaction_,
+            .fault_count_max = fault_count_max()};
         Status status = append_batch(call_, *publisher_, batch, pending);
         if (status.ok()) has_published_ = true;
         return status;
@@ -185,6 +205,7 @@ class Produce {
     MonoTime received_at_ = began_at_;  // of the current batch
     Publisher* publisher_ = nullptr;    // valid while the result of enter_term is held
     std::uint64_t topic_hash_ = 0;
+    std::size_t record_error_count_ = 0;
     bool has_published_ = false;
 };
 

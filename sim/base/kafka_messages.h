@@ -128,6 +128,7 @@ struct InitProducerId {
 struct Produce {
     static constexpr Api API = {"Produce", 0, 3, 13, 9, 13};
     static constexpr int KIP_890_SINCE = 12;
+    static constexpr int RECORD_ERRORS_SINCE = 8;
     struct Partition {
         std::int32_t index = 0;
         ByteVector batches = {};
@@ -135,18 +136,21 @@ struct Produce {
     };
     struct RecordError {
         std::int32_t index = 0;
-        NullableString message = {};
-        void code(Coder& io) { io(index, message); }
+        void code(Coder& io) {
+            io(index);
+            io.unused<NullableString>(0);  // message
+        }
     };
     struct Stored {
         std::int32_t index = 0;
         std::int16_t error = 0;
         std::int64_t base_offset = -1;
         std::int64_t append_time = -1;
+        std::vector<RecordError> faults = {};
         void code(Coder& io) {
             io(index, error, base_offset, append_time);
             io.unused<std::int64_t>(5);  // start offset
-            io.unused<std::vector<RecordError>>(8);
+            io.since(RECORD_ERRORS_SINCE, faults);
             io.unused<NullableString>(8);  // message
         }
     };

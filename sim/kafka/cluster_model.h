@@ -32,6 +32,7 @@ struct ModelPartition {
 struct ModelTopic {
     std::vector<ModelPartition> partitions;
     std::map<std::string, std::string> settings;
+    std::int32_t created_epoch = 0;
 
     // "compact" or "delete".
     bool has_policy(const std::string& policy) const;

@@ -25,8 +25,11 @@ std::int16_t commit_error(Trial& trial, Route route, const Membership& claim, co
     return route.version >= 9 ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION;
 }
 
-OffsetFetch::Committed as_fetched(const Trial& trial, OffsetFetch::Committed offset) {
-    if (offset.leader_epoch > trial.model.leader_epoch) offset.leader_epoch = -1;
+OffsetFetch::Committed as_fetched(const Trial& trial, const std::string& topic,
+                                  OffsetFetch::Committed offset) {
+    const bool predates_topic =
+        offset.leader_epoch > 0 && offset.leader_epoch < trial.model.topics.at(topic).created_epoch;
+    if (predates_topic || offset.leader_epoch > trial.model.leader_epoch) offset.leader_epoch = -1;
     return offset;
 }
 
@@ -46,7 +49,8 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
         if (group == nullptr) return predicted;
         for (const auto& [where, offset] : group->offsets) {
             if (trial.model.may(route.token, Need::SEE, where.first))
-                add_partition(predicted.topics, where.first, as_fetched(trial, offset));
+                add_partition(predicted.topics, where.first,
+                              as_fetched(trial, where.first, offset));
         }
         return predicted;
     }
@@ -60,7 +64,7 @@ OffsetFetch::Group predict_offsets(Trial& trial, Route route, const OffsetFetch:
             const bool exists =
                 error == NO_ERROR && group != nullptr && group->offsets.contains({name, index});
             add_partition(predicted.topics, name,
-                          exists ? as_fetched(trial, group->offsets.at({name, index}))
+                          exists ? as_fetched(trial, name, group->offsets.at({name, index}))
                                  : OffsetFetch::Committed{.index = index, .error = error});
         }
     }

@@ -59,8 +59,9 @@ bool has_append_time(const ModelTopic& topic) {
     return type != topic.settings.end() && type->second == "LogAppendTime";
 }
 
+// faults: the records that the response names.
 std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batch,
-                         std::int64_t now_unix_ms) {
+                         std::int64_t now_unix_ms, std::vector<Produce::RecordError>& faults) {
     const auto exceeds = [&topic](std::int64_t value, const std::string& key) {
         return topic.settings.contains(key) && value > std::stoll(topic.settings.at(key));
     };
@@ -68,14 +69,20 @@ std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batc
         return UNSUPPORTED_COMPRESSION_TYPE;
     if (exceeds(std::ssize(encode_batch(batch)), "max.message.bytes")) return MESSAGE_TOO_LARGE;
     std::int16_t error = NO_ERROR;
-    for (const Record& record : batch.records) {
-        const bool lacks_key = !record.key && topic.has_policy("compact");
-        if (lacks_key) error = INVALID_RECORD;
-        if (lacks_key || has_append_time(topic)) continue;
+    for (std::size_t index = 0; index < batch.records.size(); ++index) {
+        const Record& record = batch.records[index];
         const std::int64_t ahead_ms = record.timestamp_unix_ms - now_unix_ms;
-        if (exceeds(ahead_ms, "message.timestamp.after.max.ms") ||
-            exceeds(-ahead_ms, "message.timestamp.before.max.ms"))
-            return INVALID_TIMESTAMP;
+        if (!record.key && topic.has_policy("compact")) {
+            if (error == NO_ERROR) error = INVALID_RECORD;
+        } else if (!has_append_time(topic) &&
+                   (exceeds(ahead_ms, "message.timestamp.after.max.ms") ||
+                    exceeds(-ahead_ms, "message.timestamp.before.max.ms"))) {
+            error = INVALID_TIMESTAMP;
+        } else {
+            continue;
+        }
+        if (route.version >= Produce::RECORD_ERRORS_SINCE)
+            faults.push_back({static_cast<std::int32_t>(index)});
     }
     return error;
 }
@@ -125,13 +132,16 @@ void list_offsets(Trial& trial, Route route, const ListOffsets& request) {
     trial.talk.check(route, request, predicted);
 }
 
-OffsetForLeaderEpoch::End predict_epoch_end(const ModelPartition& log,
+OffsetForLeaderEpoch::End predict_epoch_end(const ModelTopic& topic,
                                             const OffsetForLeaderEpoch::Partition& asked,
                                             std::int32_t leader_epoch) {
     if (asked.asked_epoch < 0 || asked.asked_epoch > leader_epoch) return {asked.index};
+    const ModelPartition& log = topic.partitions.at(static_cast<std::size_t>(asked.index));
+    // Epoch 0 stands for the topic's first one.
+    const std::int32_t meant = asked.asked_epoch == 0 ? topic.created_epoch : asked.asked_epoch;
     const auto kept = log.leader_epochs.begin() + log.start;
-    const auto later = std::upper_bound(kept, log.leader_epochs.end(), asked.asked_epoch);
-    const bool is_as_asked = later == kept || asked.asked_epoch == leader_epoch;
+    const auto later = std::upper_bound(kept, log.leader_epochs.end(), meant);
+    const bool is_as_asked = later == kept || asked.asked_epoch == 0 || meant == leader_epoch;
     return {asked.index, NO_ERROR, is_as_asked ? asked.asked_epoch : *std::prev(later),
             later - log.leader_epochs.begin()};
 }
@@ -179,7 +189,7 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
         Produce::Stored& stored = predicted.topics.back().partitions.back();
         if (stored.error != NO_ERROR) continue;
         const ModelTopic& topic = trial.model.topics[partition.first];
-        stored.error = batch_error(topic, route, batch, sent_unix_ms);
+        stored.error = batch_error(topic, route, batch, sent_unix_ms, stored.faults);
         if (stored.error != NO_ERROR) continue;
         if (has_append_time(topic))
             stored.append_time =
@@ -251,8 +261,8 @@ void step_find_epoch_ends(Trial& trial) {
         add_partition(request.topics, partition.first, asked);
         add_partition(predicted.topics, partition.first,
                       error != NO_ERROR ? Request::End{asked.index, error}
-                                        : predict_epoch_end(trial.model.partition(partition), asked,
-                                                            trial.model.leader_epoch));
+                                        : predict_epoch_end(trial.model.topics.at(partition.first),
+                                                            asked, trial.model.leader_epoch));
     }
     trial.talk.check(route, request, predicted);
 }

@@ -22,7 +22,8 @@ void learn_new_id(Trial& trial, const std::string& name) {
 void add_topic(Trial& trial, const std::string& name, std::int32_t partition_count,
                const std::vector<Setting>& settings = {}) {
     trial.model.topics[name] = {
-        std::vector<ModelPartition>(static_cast<std::size_t>(partition_count)), as_map(settings)};
+        std::vector<ModelPartition>(static_cast<std::size_t>(partition_count)), as_map(settings),
+        trial.model.leader_epoch};
     learn_new_id(trial, name);
 }
 

@@ -46,6 +46,9 @@ ACCEPTED = {
         *field("*/num.partitions/source", 4, 5, "config_descriptions", "broker '1'"),
         *error(OK, "INVALID_REQUEST", "config_changes", "*, broker")],
     "Automatic creation": error("UNKNOWN_TOPIC_OR_PARTITION", OK, "metadata", "creation in version ?"),
+    "Internal topics": [
+        *response("TOPIC_ALREADY_EXISTS", "INVALID_REQUEST", "refused_names", "create the offsets"),
+        *response(OK, "INVALID_TOPIC_EXCEPTION", "refused_names", "ask for the offsets")],
     "Similar topic names": [
         *error("INVALID_TOPIC_EXCEPTION", OK, "topic_names", "'.a'", "'with_dot'"),
         *response(ABSENT, OK, "topic_names", "'.a', produce", "'with_dot', produce")],
@@ -78,6 +81,7 @@ ACCEPTED = {
         *field("append_time", range(EPOCH_MS - 50, EPOCH_MS + 1050), -1, "*", "*duplicate*", "* idempotent, repeat"),
         *field("log_start", 0, -1, "produce_invalid", "*"),
         *field("log_start", 0, -1, "produce_*", "*, wrong count", "negative sequence")],
+    "Oversized records": field("named", "[]", "[1]", "refused_unread", "a large record*"),
     "Invalid batches": [
         *error(OK, "INVALID_RECORD", "produce_*", "a few bytes follow", "half a batch follows", "negative epoch"),
         *response(SILENT, "INVALID_RECORD", "produce_invalid", "null"),

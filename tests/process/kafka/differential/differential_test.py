@@ -19,6 +19,7 @@ import group_scenarios
 import inspection_scenarios
 import offset_scenarios
 import produce_scenarios
+import refusal_scenarios
 import security_scenarios
 import seeded_scenarios
 import servers
@@ -31,7 +32,8 @@ from schemas import APIS
 from session import Session
 
 SCRIPTED = (produce_scenarios, fetch_scenarios, group_scenarios, offset_scenarios, admin_scenarios, setting_scenarios, inspection_scenarios,
-            connection_scenarios, consumer_scenarios, version_scenarios, security_scenarios, transaction_scenarios, compaction_scenarios)
+            connection_scenarios, consumer_scenarios, version_scenarios, security_scenarios, transaction_scenarios, compaction_scenarios,
+            refusal_scenarios)
 SKIPPED = 77
 MANUAL = servers.ROOT / "docs/kafka-compatibility.md"
 

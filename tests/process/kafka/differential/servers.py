@@ -90,7 +90,10 @@ def mortarmq(programs, defaults=False):
         digests.write_text(hashlib.sha256(PASSWORD.encode()).hexdigest() + "\n")
         digests.chmod(0o600)
         plain.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[0]}", **{} if defaults else MORTARMQ_TUNING)
-        guarded.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[1]}", client_digests_file=str(digests))
+        # After a restart, its topics do not begin with leader epoch 0.
+        for _ in range(2):
+            guarded.stop()
+            guarded.start(node_id=1, listen_kafka=f"127.0.0.1:{ports[1]}", client_digests_file=str(digests))
         try:
             yield Server(*ports)
         finally:

@@ -31,12 +31,7 @@ void cut_off_waiting_requests(Trial& trial) {
             const auto waiting = trial.waiting.find(member.waiting);
             if (waiting == trial.waiting.end()) continue;
             const Exchange& exchange = *waiting->second;
-            const std::size_t token = exchange.route.token;
-            const Names topics =
-                exchange.api.key == JoinGroup::API.key ? topics_in(member.request) : Names();
-            if (model.may_name_group(token, Need::MOVE, name) &&
-                model.may_all(token, Need::CONSUME, topics))
-                continue;
+            if (model.may_name_group(exchange.route.token, Need::MOVE, name)) continue;
             trial.talk.expect(trial.talk.await(exchange, DEADLINE_MARGIN) && !exchange.body.ok(),
                               "a waiting request that loses its right is cut off");
             trial.cut_off.insert(member.waiting);

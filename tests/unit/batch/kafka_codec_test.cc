@@ -151,6 +151,10 @@ TEST_F(BatchCodec, accounts_for_a_zstd_window_up_to_its_limit) {
     constexpr std::size_t WINDOW_DESCRIPTOR_AT = 5;
     use({{1, as_byte_span(varied_text(200'000))}});
     ByteVector packed = compressed(Compression::ZSTD, {plain.messages});
+    // As in the frames of Java's producer, there is no content size that would bound the window.
+    packed[WINDOW_DESCRIPTOR_AT - 1] &= std::byte{0x3F};
+    const auto content_size = packed.begin() + WINDOW_DESCRIPTOR_AT + 1;
+    packed.erase(content_size, content_size + 8);
     EXPECT_LT(Decompressor::memory_for(Compression::ZSTD, packed), 2U << 20);
     packed[WINDOW_DESCRIPTOR_AT] = std::byte{17 << 3};
     EXPECT_GT(Decompressor::memory_for(Compression::ZSTD, packed), WINDOW_BYTES_MAX);

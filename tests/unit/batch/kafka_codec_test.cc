@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 #include <lz4frame.h>
 #include <snappy-c.h>
+#include <zstd.h>
 
 #include "core/batch/kafka_rewrite.h"
 #include "core/batch/kafka_validation.h"
@@ -150,6 +151,10 @@ TEST_F(BatchCodec, accounts_for_a_zstd_window_up_to_its_limit) {
     constexpr std::size_t WINDOW_DESCRIPTOR_AT = 5;
     use({{1, as_byte_span(varied_text(200'000))}});
     ByteVector packed = compressed(Compression::ZSTD, {plain.messages});
+    // As in the frames of Java's producer, there is no content size that would bound the window.
+    packed[WINDOW_DESCRIPTOR_AT - 1] &= std::byte{0x3F};
+    const auto content_size = packed.begin() + WINDOW_DESCRIPTOR_AT + 1;
+    packed.erase(content_size, content_size + 8);
     EXPECT_LT(Decompressor::memory_for(Compression::ZSTD, packed), 2U << 20);
     packed[WINDOW_DESCRIPTOR_AT] = std::byte{17 << 3};
     EXPECT_GT(Decompressor::memory_for(Compression::ZSTD, packed), WINDOW_BYTES_MAX);
@@ -183,6 +188,19 @@ TEST_F(BatchCodec, agrees_with_the_snappy_library_on_corrupt_blocks) {
                                                 expected.data(), &size) == SNAPPY_OK;
         ASSERT_EQ(SnappyBlock(block, output).decode(SIZE_MAX).has_value(), is_valid) << bit;
         ASSERT_TRUE(!is_valid || as_string_view(output) == expected) << bit;
+    }
+}
+
+TEST_F(BatchCodec, states_the_content_size_of_a_zstd_frame) {
+    for (const std::size_t bytes : {10U, 128U << 10, (128U << 10) + 1, 3U << 20}) {
+        const std::string text = varied_text(bytes);
+        const ByteVector two =
+            compressed(Compression::ZSTD, {as_byte_span(text), as_byte_span(text)});
+        const ByteSpan second = ByteSpan(two).last(two.size() / 2);
+        EXPECT_EQ(ZSTD_getFrameContentSize(second.data(), second.size()), bytes);
+        std::string output(2 * bytes, ' ');
+        EXPECT_EQ(ZSTD_decompress(output.data(), output.size(), two.data(), two.size()), 2 * bytes);
+        EXPECT_TRUE(output == text + text);
     }
 }
 

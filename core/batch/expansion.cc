@@ -1,23 +1,36 @@
 #include "core/batch/expansion.h"
 
+#include <fmt/format.h>
+
 #include "core/batch/extensions.h"
 #include "core/batch/kafka_message.h"
+#include "core/wire/envelope.h"
 
 namespace mortar {
 namespace {
 
 // The lengths of a Kafka message's key and value, and the count of its headers.
 constexpr std::size_t BODY_LENGTHS_BYTES_MAX = 15;
+// Native clients turn a timestamp into a date, which fails from here on. Some Kafka producers write nanoseconds.
+constexpr std::int64_t YEAR_10000_UNIX_MS = 253'402'300'800'000;
 
 Error batch_contradicts_span() {
     return make_error(ErrorCode::MALFORMED_PAYLOAD, "its messages do not match its sequences");
 }
 
-bool fits_native_frame(const kafka::Message& message) {
-    const std::size_t key_bytes = message.key.value_or(ByteSpan()).size();
-    return key_bytes <= KafkaFields::KEY_BYTES_MAX &&
-           key_bytes + message.value.value_or(ByteSpan()).size() + message.headers.size() <=
-               KafkaFields::RECORD_BYTES_MAX;
+std::size_t content_bytes(const kafka::Message& message) {
+    return message.key.value_or(ByteSpan()).size() + message.value.value_or(ByteSpan()).size() +
+           message.headers.size();
+}
+
+// Of a message that is too large to hold. It has the key, unless that is too large itself.
+Result<kafka::Message> read_only_key(Yielder& yielder, kafka::BatchCursor& cursor) {
+    kafka::Message message{cursor.timestamp_unix_ms(), std::nullopt, ByteSpan()};
+    const std::int64_t length = MORTAR_TRY(cursor.read_length(yielder));
+    const auto key_bytes = static_cast<std::size_t>(length);
+    if (length >= 0 && key_bytes <= KafkaFields::RECORD_BYTES_MAX)
+        message.key = MORTAR_TRY(cursor.read_bytes(yielder, key_bytes));
+    return message;
 }
 
 }  // namespace
@@ -60,6 +73,7 @@ BatchExpander::BatchExpander(const Record& batch, kafka::CodecPool* pool)
     : batch_(batch),
       latest_unix_ms_(latest_time_of(batch)),
       latest_event_unix_ms_(latest_event_time_of(batch)),
+      is_imported_(is_imported(batch)),
       native_(batch.value) {
     if (batch.kind == RecordKind::NATIVE_BATCH) return;
     MORTAR_ASSERT(batch.kind == RecordKind::KAFKA_BATCH);
@@ -111,7 +125,7 @@ std::size_t BatchExpander::encoded_bytes() const {
                   : message_.key.size() + message_.value.size() + message_.extensions.size();
 }
 
-Result<std::optional<Record>> BatchExpander::read(Yielder& yielder) {
+Result<ExpandedMessage> BatchExpander::read(Yielder& yielder) {
     extensions_.clear();
     if (kafka_) return read_kafka(yielder, *kafka_);
     if (!batch_.extensions.empty()) {
@@ -119,26 +133,69 @@ Result<std::optional<Record>> BatchExpander::read(Yielder& yielder) {
         ByteWriter(extensions_).bytes(batch_.extensions);
         message_.extensions = extensions_;
     }
-    return std::optional(message_);
+    return ExpandedMessage{message_};
 }
 
-Result<std::optional<Record>> BatchExpander::read_kafka(Yielder& yielder,
-                                                        kafka::BatchCursor& cursor) {
-    if (cursor.body_bytes() > KafkaFields::RECORD_BYTES_MAX + BODY_LENGTHS_BYTES_MAX)
-        return std::optional<Record>();
-    const kafka::Message message = MORTAR_TRY(cursor.read(yielder));
-    if (!fits_native_frame(message)) return std::optional<Record>();
-    BatchMark mark = kafka::mark_of(message);
-    mark.index = cursor.offset_delta();
-    mark.is_last = next_index_ == batch_.span;
-    mark.latest_event_unix_ms = latest_event_unix_ms_;
-    append_batch_mark(extensions_, mark, batch_.timestamp_unix_ms);
+Result<ExpandedMessage> BatchExpander::read_kafka(Yielder& yielder, kafka::BatchCursor& cursor) {
+    const bool can_hold =
+        cursor.body_bytes() <= KafkaFields::RECORD_BYTES_MAX + BODY_LENGTHS_BYTES_MAX;
+    const kafka::Message message =
+        MORTAR_TRY(can_hold ? cursor.read(yielder) : read_only_key(yielder, cursor));
+    if (!can_hold || content_bytes(message) > KafkaFields::RECORD_BYTES_MAX) {
+        return make_excerpt(
+            message,
+            fmt::format("The record has {} bytes, and native clients take at most 15.75 MiB.",
+                        cursor.body_bytes()),
+            false);
+    }
+    if (message.key && message.key->size() > KafkaFields::KEY_BYTES_MAX) {
+        return make_excerpt(
+            message,
+            fmt::format("The record's key has {} bytes, and native clients take at most {}.",
+                        message.key->size(), KafkaFields::KEY_BYTES_MAX),
+            true);
+    }
+    add_marks(message);
     message_.key = kafka::translate_message(message, extensions_, key_);
     if (latest_unix_ms_ != batch_.timestamp_unix_ms)
         append_latest_time(extensions_, latest_unix_ms_);
     message_.value = message.value.value_or(ByteSpan());
     message_.extensions = extensions_;
-    return std::optional(message_);
+    return ExpandedMessage{message_};
+}
+
+ExpandedMessage BatchExpander::make_excerpt(kafka::Message message, std::string_view cause,
+                                            bool keeps_value) {
+    const std::string note = fmt::format("{} A Kafka client can read it at offset {}.", cause,
+                                         message_.sequence.value - 1);
+    if (!keeps_value) {
+        omitted_value_ = std::string(wire::OMITTED_VALUE_PREFIX) + note;
+        message.value = as_byte_span(omitted_value_);
+    }
+    add_marks(message);
+    const wire::Header first{std::string(wire::UNDELIVERABLE_HEADER), note};
+    ByteVector headers = wire::encode_headers({&first, 1}, 0).value();
+    if (!message.headers.empty()) kafka::to_native_headers(message.headers, headers);
+    append_extension(extensions_, Extension::HEADERS, headers);
+    message_.key = message.key.value_or(ByteSpan());
+    if (message_.key.size() > RECORD_KEY_BYTES_MAX) {
+        key_ = kafka::shortened_key(message_.key);
+        message_.key = key_;
+    }
+    message_.value = message.value.value_or(ByteSpan());
+    message_.extensions = extensions_;
+    return {message_, true};
+}
+
+void BatchExpander::add_marks(const kafka::Message& message) {
+    BatchMark mark = kafka::mark_of(message);
+    mark.index = static_cast<std::uint32_t>(next_index_ - 1);
+    mark.is_last = next_index_ == batch_.span;
+    mark.latest_event_unix_ms = latest_event_unix_ms_;
+    append_batch_mark(extensions_, mark, batch_.timestamp_unix_ms);
+    if (is_imported_ && message.timestamp_unix_ms > 0 &&
+        message.timestamp_unix_ms < YEAR_10000_UNIX_MS)
+        append_first_time(extensions_, static_cast<std::uint64_t>(message.timestamp_unix_ms));
 }
 
 }  // namespace mortar

@@ -1,5 +1,5 @@
-// Expands a stored batch to the plain records that storage format 3 would hold for its messages. The one difference is that each
-// BatchMark has the latest event time of the whole batch.
+// Expands a stored batch to the plain records that storage format 3 would hold for its messages. The differences are that each
+// BatchMark has the latest event time of the whole batch, and that an imported message has its event time as its native timestamp.
 // Errors:   MALFORMED_PAYLOAD, and those of BatchCursor.
 // Suspends: all that take a Yielder.
 #pragma once
@@ -16,6 +16,13 @@ bool expand_native_batch(const Record& batch, RecordBatch& into);
 // How many sequences of any record have a message. It decodes nothing.
 Result<std::uint64_t> message_count_of(const Record& record);
 
+struct ExpandedMessage {
+    Record record;
+    // No native frame can carry the Kafka record, and `record` is an excerpt of it: its key is shortened, its first header is
+    // wire::UNDELIVERABLE_HEADER, and a text replaces a value that does not fit.
+    bool is_oversized = false;
+};
+
 // Expands a batch of either kind, one message at a time.
 class BatchExpander {
   public:
@@ -31,24 +38,27 @@ class BatchExpander {
     Sequence sequence() const { return message_.sequence; }
     std::int64_t event_unix_ms() const;
     std::size_t encoded_bytes() const;
-    // At most once. Nothing if no native frame can carry it. Valid until the next call, but the value of an uncompressed batch
-    // borrows from that batch.
-    Result<std::optional<Record>> read(Yielder& yielder);
+    // At most once. Valid until the next call, but a value from an uncompressed batch borrows from that batch.
+    Result<ExpandedMessage> read(Yielder& yielder);
 
   private:
     Result<bool> next_native(Yielder& yielder);
     Result<bool> move_to(std::uint64_t index);
-    Result<std::optional<Record>> read_kafka(Yielder& yielder, kafka::BatchCursor& cursor);
+    Result<ExpandedMessage> read_kafka(Yielder& yielder, kafka::BatchCursor& cursor);
+    ExpandedMessage make_excerpt(kafka::Message message, std::string_view cause, bool keeps_value);
+    void add_marks(const kafka::Message& message);
 
     Record batch_;
     std::uint64_t latest_unix_ms_;
     std::uint64_t latest_event_unix_ms_;
+    bool is_imported_;
     NativeBatchCursor native_;
     std::optional<kafka::BatchCursor> kafka_;
     std::uint64_t next_index_ = 0;
     Record message_;
     ByteVector extensions_;
     ByteVector key_;
+    std::string omitted_value_;
 };
 
 // Gives the message `index` of a batch all but its key, value and extensions.

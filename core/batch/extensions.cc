@@ -41,14 +41,21 @@ ByteVector encode_extensions(const wire::Properties& properties) {
     ByteVector bytes;
     if (!properties.headers.empty())
         append_extension(bytes, Extension::HEADERS, properties.headers);
-    if (properties.timestamp_unix_ms != 0)
-        append_time(bytes, Extension::FIRST_TIMESTAMP, properties.timestamp_unix_ms);
+    if (properties.timestamp_unix_ms != 0) append_first_time(bytes, properties.timestamp_unix_ms);
     return bytes;
 }
 
 wire::Properties properties_of(const Record& record) {
     return {time_or_own(record, Extension::FIRST_TIMESTAMP),
             find_extension(record, Extension::HEADERS).value_or(ByteSpan())};
+}
+
+void append_first_time(ByteVector& extensions, std::uint64_t unix_ms) {
+    append_time(extensions, Extension::FIRST_TIMESTAMP, unix_ms);
+}
+
+bool is_imported(const Record& record) {
+    return find_extension(record, Extension::IMPORTED).has_value();
 }
 
 void append_latest_time(ByteVector& extensions, std::uint64_t unix_ms) {

@@ -19,6 +19,7 @@ enum class Extension : std::uint8_t {
     KAFKA_COPY = 8,
     WRAPPED_VALUE = 9,
     TOMBSTONE = 10,
+    IMPORTED = 11,
     CHUNK_INDEX = 16,
 };
 
@@ -30,6 +31,10 @@ std::optional<ByteSpan> find_extension(const Record& record, Extension type);
 ByteVector encode_extensions(const wire::Properties& properties);
 // Borrows from the record. The timestamp is the record's own, unless it has that of an earlier record of the same message.
 wire::Properties properties_of(const Record& record);
+void append_first_time(ByteVector& extensions, std::uint64_t unix_ms);
+
+// A Kafka batch that was copied from another cluster. Its messages count as stored at their own timestamps.
+bool is_imported(const Record& record);
 
 // A leader's clock can step back. Its later records in a log then carry the latest time that it gave an earlier one, so that
 // latest_time_of never decreases within a leader epoch.

@@ -71,6 +71,9 @@ struct ConsumerOptions {
     std::function<void(PartitionIndex)> on_revoked = nullptr;
     // Keeps trying if the first SUB gets GROUP_MEMBER_LIMIT, instead of ending. join_refusal() tells meanwhile.
     bool waits_for_room = false;
+    // False if the work behind an ack can be lost together with that ack, as a message in the same cluster is by a restore. An ack
+    // then settles only its own delivery, and the application gets every later copy.
+    bool repeats_acks = true;
 };
 
 struct Message {

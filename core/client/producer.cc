@@ -38,7 +38,9 @@ Error forgotten_error() {
 
 // contract L4
 Result<void> check_letter(std::string_view letter) {
-    MORTAR_TRY(wire::decode_envelope(as_byte_span(letter)));
+    const wire::Envelope envelope = MORTAR_TRY(wire::decode_envelope(as_byte_span(letter)));
+    if (wire::is_value_omitted(envelope.original))
+        return make_error(ErrorCode::INVALID_ARGUMENT, wire::OMITTED_VALUE_REFUSAL);
     // Contract L1: only topics of dead letters hold more.
     if (letter.size() <= wire::MAX_VALUE_LEN) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT,
@@ -139,17 +141,25 @@ Result<void> Producer::send_async(Fiber& fiber, std::string_view topic, Outgoing
         std::min(message.deadline, deadline_after(env_.clock, options_.delivery_timeout));
     if (env_.clock.recent() >= message.deadline)
         return never_sent(make_error(ErrorCode::TIMED_OUT, why_late(nullptr)));
-    Result<void> accepted = accept(fiber, topic, std::move(entry));
+    Result<void> accepted = accept(fiber, topic, message.partition, std::move(entry));
     if (!accepted.ok()) return never_sent(std::move(accepted).error());
     return {};
 }
 
-Result<void> Producer::accept(Fiber& fiber, std::string_view topic_name, Entry entry) {
+Result<void> Producer::accept(Fiber& fiber, std::string_view topic_name, PartitionIndex wanted,
+                              Entry entry) {
     MORTAR_TRY(wait_for_space(fiber, entry.bytes(), entry.deadline));
     Topic* topic = MORTAR_TRY(resolve(fiber, topic_name, entry.deadline));
     if (closed_) return make_error(ErrorCode::CONNECTION_CLOSED, "the producer was closed");
     if (link_.fatal_error()) return *link_.fatal_error();
-    Partition& partition = topic->partitions[choose_partition(*topic, entry.key)];
+    const std::size_t index =
+        wanted == ANY_PARTITION ? choose_partition(*topic, entry.key) : wanted.value;
+    if (index >= topic->partitions.size()) {
+        return make_error(ErrorCode::UNKNOWN_PARTITION,
+                          fmt::format("there is no partition {}: the topic has {}, numbered from 0",
+                                      index, topic->partitions.size()));
+    }
+    Partition& partition = topic->partitions[index];
     enqueue(partition, std::move(entry));
     pump(partition);
     return {};
@@ -369,9 +379,9 @@ void Producer::on_answer(Partition& partition, std::uint64_t number, Result<Byte
             partition.failure_count = 0;
             partition.refusal.reset();
             partition.loss.clear();
-            settle(entry,
-                   Published{partition.key.topic_id, partition.key.partition, result->sequence,
-                             result->durability, result->leader_epoch, deduplicated});
+            settle(entry, Published{partition.key.topic_id, partition.key.partition,
+                                    result->sequence, result->durability, result->leader_epoch,
+                                    deduplicated, partition.producer_id, entry.seq});
         } else {
             // Nothing that this broker says can be trusted; a new session asks again.
             link_.restart(result.error());

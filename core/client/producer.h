@@ -1,5 +1,5 @@
 // producer: publishes messages so that each is stored once and in order, across errors, reconnects and restarts.
-// Shape:    the library chooses the partition (fnv1a32(key) % n, in turn for an empty key) and numbers messages per partition
+// Shape:    unless the caller names it, the library chooses the partition (fnv1a32(key) % n, in turn for an empty key) and numbers messages per partition
 //           (producer_seq), so a message sent again meets the same window in the broker and is stored once. A partition
 //           has at most partition_window messages outstanding; after a failure it waits for the answers under way, then sends
 //           everything from the first failure on, in order.
@@ -54,6 +54,8 @@ struct Outgoing {
     ByteVector kafka_fields = {};
     // It deletes its key from a compacted topic, and has no value. It needs storage format 4.
     bool is_tombstone = false;
+    // UNKNOWN_PARTITION if the topic does not have it.
+    PartitionIndex partition = ANY_PARTITION;  // by its key, or in turn
 
     // What it takes of buffered_bytes_max.
     std::size_t bytes() const;
@@ -66,6 +68,9 @@ struct Published {
     wire::Durability durability = wire::Durability::LOCAL;
     LeaderEpoch leader_epoch;
     bool deduplicated = false;  // an earlier try had stored it
+    // As stored with the message. They tell it from another that has its sequence after a restore.
+    ProducerId producer_id = {};
+    ProducerSeq producer_seq = {};
 };
 
 struct ProducerStats {
@@ -184,7 +189,7 @@ class Producer : private LinkHandler {
     Topic* add_topic(std::string_view name, const TopicInfo& info);
     Result<void> wait_for_space(Fiber& fiber, std::size_t bytes, MonoTime deadline);
     std::size_t choose_partition(Topic& topic, std::string_view key) const;
-    Result<void> accept(Fiber& fiber, std::string_view topic, Entry entry);
+    Result<void> accept(Fiber& fiber, std::string_view topic, PartitionIndex wanted, Entry entry);
     void enqueue(Partition& partition, Entry entry);
     void pump(Partition& partition);
     void confirm(Topic& topic);

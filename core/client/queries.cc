@@ -20,13 +20,15 @@ Result<ByteVector> query(Fiber& fiber, const QueryContext& context, wire::Op op,
 
 Result<std::vector<wire::Location>> locate_once(Fiber& fiber, const QueryContext& context,
                                                 const wire::Locate& request, BoundTopic& topic) {
-    return wire::decode_locate_result(
-        MORTAR_TRY(query(fiber, context, wire::Op::LOCATE, request, &topic)));
+    const ByteVector result = MORTAR_TRY(query(fiber, context, wire::Op::LOCATE, request, &topic));
+    return request.by_record_time ? wire::decode_record_time_result(result)
+                                  : wire::decode_locate_result(result);
 }
 
 Result<std::vector<wire::Location>> locate_in(Fiber& fiber, const QueryContext& context,
                                               FoundTopic& topic, const StartPoint& start) {
     wire::Locate request{topic.topic_id, start.partition, start.origin, start.value};
+    request.by_record_time = start.by_record_time && start.origin == wire::Origin::TIME;
     if (start.origin != wire::Origin::TIME || start.partition != ANY_PARTITION)
         return locate_once(fiber, context, request, topic);
     // A search by time reads the disk, and one request for all partitions might not finish in time.
@@ -101,9 +103,9 @@ Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& cont
 }
 
 Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
-                                              std::string_view name) {
+                                              std::string_view name, bool looks_for_kafka) {
     MORTAR_TRY(check_name("topic", name));
-    const wire::Describe request{wire::Subject::TOPIC, std::string(name)};
+    const wire::Describe request{wire::Subject::TOPIC, std::string(name), {}, looks_for_kafka};
     return wire::decode_topic_description(
         MORTAR_TRY(query(fiber, context, wire::Op::DESCRIBE, request)));
 }

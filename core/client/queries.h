@@ -21,13 +21,15 @@ struct StartPoint {
     wire::Origin origin = wire::Origin::EARLIEST;
     std::uint64_t value = 0;                   // see wire::Origin
     PartitionIndex partition = ANY_PARTITION;  // all
+    bool by_record_time = false;               // see wire::Locate
 };
 
 // Topics include the dead-letter topics.
 Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& context,
                                           wire::Subject subject);
+// looks_for_kafka: see wire::Describe. The broker then reads the disk.
 Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
-                                              std::string_view name);
+                                              std::string_view name, bool looks_for_kafka = false);
 // UNKNOWN_GROUP if there is none.
 Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& context,
                                               std::string_view name);

@@ -106,6 +106,7 @@ bool Consumer::is_of_earlier_group(const Message& message) const {
 }
 
 void Consumer::settle_queued_copy(const Message& message) {
+    if (!options_.repeats_acks) return;
     const auto copy = std::find_if(queue_.begin(), queue_.end(), [&](const Message& queued) {
         return queued.identity().matches(message.identity());
     });
@@ -265,7 +266,7 @@ void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
 }
 
 void Consumer::remember_ack(const Message& message) {
-    if (is_of_earlier_group(message)) return;
+    if (!options_.repeats_acks || is_of_earlier_group(message)) return;
     MessageIdentity identity = message.identity();
     if (identity.fingerprint == NO_FINGERPRINT) {
         if (const Delivery* held = find_held(message)) identity.fingerprint = held->fingerprint;

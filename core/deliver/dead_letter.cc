@@ -38,16 +38,20 @@ bool is_letter_of(const Record& record, const Death& death) {
            PartitionKey{last.topic_id, last.partition} == death.source;
 }
 
-// 0: none of them.
-Result<Sequence> find_among(const RecordBytes& records, const Death& death) {
+bool omits_value(ByteSpan letter) {
+    return wire::is_value_omitted(wire::decode_envelope(letter).value().original);
+}
+
+Result<StoredLetter> find_among(const RecordBytes& records, const Death& death) {
     for (ByteSpan part : records.parts) {
         while (!part.empty()) {
             const Record record = MORTAR_TRY(parse_record(part));
-            if (is_letter_of(record, death)) return record.sequence;
+            if (is_letter_of(record, death))
+                return StoredLetter{record.sequence, omits_value(record.value)};
             part = part.subspan(record_bytes(record));
         }
     }
-    return Sequence(0);
+    return StoredLetter{};
 }
 
 }  // namespace
@@ -91,25 +95,29 @@ Result<DeadLetterWriter::Fate> DeadLetterWriter::write(Fiber& fiber, const Death
     const PartitionKey twin_key = twin_of(death.source);
     // A log that is opened again in between may have lost what was found in it, or appended to it.
     std::shared_ptr<const PartitionLog> log = MORTAR_TRY(find_served(twin_key))->shared_log();
-    Sequence sequence;
+    StoredLetter stored;
     if (which == Try::LOOK_FOR_IT) {
-        sequence = MORTAR_TRY(find_letter(fiber, death, twin_next_sequence));
-        MORTAR_SOMETIMES(sequence != Sequence(0), "dead letter: an earlier try had written it");
+        stored = MORTAR_TRY(find_letter(fiber, death, twin_next_sequence));
+        MORTAR_SOMETIMES(stored.sequence != Sequence(0),
+                         "dead letter: an earlier try had written it");
     }
-    if (sequence == Sequence(0)) {
+    if (stored.sequence == Sequence(0)) {
         const Letter letter = MORTAR_TRY(make_letter(fiber, death));
         if (letter.has_vanished) return Fate::VANISHED;
         if (letter.value.empty()) return Fate::PARKED;
         log = MORTAR_TRY(find_served(twin_key))->shared_log();
-        sequence = MORTAR_TRY(append(twin_key, letter));
+        stored.sequence = MORTAR_TRY(append(twin_key, letter));
+        stored.omits_value = omits_value(letter.value);
     }
-    MORTAR_TRY(wait_committed(fiber, twin_key, *log, sequence));
+    MORTAR_TRY(wait_committed(fiber, twin_key, *log, stored.sequence));
+    if (stored.omits_value && admission_.removes_settled(death.source.topic_id))
+        return Fate::PARKED;
     return Fate::WRITTEN;
 }
 
 // Nobody else writes this letter, so that what is appended while this reads does not matter.
-Result<Sequence> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
-                                               Sequence from) const {
+Result<StoredLetter> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
+                                                   Sequence from) const {
     const PartitionKey twin_key = twin_of(death.source);
     const Sequence through = MORTAR_TRY(find_served(twin_key))->end().last;
     while (from <= through) {
@@ -123,20 +131,20 @@ Result<Sequence> DeadLetterWriter::find_letter(Fiber& fiber, const Death& death,
         if (from > end) break;
         const Result<RecordBytes> records = twin->read_bytes(fiber, from, end, SCAN_BYTES);
         if (!records.ok()) return read_failed(twin_key, records.error());
-        const Result<Sequence> found = find_among(*records, death);
+        const Result<StoredLetter> found = find_among(*records, death);
         if (!found.ok()) return read_failed(twin_key, found.error());
-        if (*found != Sequence(0)) return *found;
+        if (found->sequence != Sequence(0)) return *found;
         from = records->last.next();
     }
-    return Sequence(0);
+    return StoredLetter{};
 }
 
 Result<DeadLetterWriter::Letter> DeadLetterWriter::make_letter(Fiber& fiber,
                                                                const Death& death) const {
     Partition* source = MORTAR_TRY(find_served(death.source));
     if (source->flushed() < death.sequence) return unavailable("it cannot be read yet");
-    const Result<Messages> batch =
-        messages_.read(fiber, death.source, death.sequence, death.sequence, 1);
+    const Result<Messages> batch = messages_.read(fiber, death.source, death.sequence,
+                                                  death.sequence, 1, {.takes_excerpts = true});
     if (!batch.ok()) return read_failed(death.source, batch.error());
     if (batch->is_gap())
         return Letter{.key = {}, .value = {}, .extensions = {}, .has_vanished = true};

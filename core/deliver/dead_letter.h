@@ -2,7 +2,8 @@
 // Shape:     the caller first commits an INTENT with twin_next_sequence() in its ledger, then calls write, then commits DEAD
 //            or PARKED. While there is an INTENT without one of these, write is called again with LOOK_FOR_IT: it looks
 //            through the twin from that sequence on, uncommitted letters included, and appends only what is not there.
-//            What cannot become a letter is parked: nothing is written.
+//            What cannot become a letter is parked: nothing is written. A message whose letter omits its value is parked as
+//            well, if retention would otherwise remove the only copy for being settled.
 // Owns:      nothing. Outlives the fibers that are in write.
 // Errors:    DLQ_UNAVAILABLE: not written, or not known to be; the source message stays, try again later (contract L2).
 //            UNKNOWN_TOPIC: the topic was deleted, and its dead letters with it. CANCELLED.
@@ -32,8 +33,13 @@ struct Death {
 };
 
 // Why a message of this partition was parked, in the log and in /stats. Its topic tells: among dead letters everything that dies
-// is parked, and elsewhere nothing but what died too often.
+// is parked, and elsewhere nothing but what no letter could take.
 std::string_view park_reason(PartitionKey source);
+
+struct StoredLetter {
+    Sequence sequence;  // in the twin; 0 if it is not there
+    bool omits_value = false;
+};
 
 class DeadLetterWriter {
   public:
@@ -62,8 +68,7 @@ class DeadLetterWriter {
   private:
     struct Letter;
     Result<Letter> make_letter(Fiber& fiber, const Death& death) const;
-    // Where it stands in the twin; 0 = nowhere.
-    Result<Sequence> find_letter(Fiber& fiber, const Death& death, Sequence from) const;
+    Result<StoredLetter> find_letter(Fiber& fiber, const Death& death, Sequence from) const;
     Result<Sequence> append(PartitionKey twin_key, const Letter& letter);
     Result<void> wait_committed(Fiber& fiber, PartitionKey twin_key, const PartitionLog& log,
                                 Sequence sequence);

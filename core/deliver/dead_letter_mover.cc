@@ -119,7 +119,7 @@ Result<void> DeadLetterMover::move_one(Fiber& fiber, const GroupProgress& group,
     return {};
 }
 
-// No letter: it is kept aside, and a human looks (contract L3).
+// No letter holds it: it is kept aside, and a human looks (contract L3).
 void DeadLetterMover::park(GroupPartition& source, const Death& death) {
     MORTAR_SOMETIMES(true, "burial: a message is parked");
     env_.log.warn("message_parked", {{"group_id", std::to_string(death.group_id.value)},

@@ -26,11 +26,6 @@ void Dispatcher::Subscriber::wake_pull() {
     if (pull != nullptr) dispatcher.advance(*pull);
 }
 
-bool Dispatcher::Subscriber::is_oversized(PartitionIndex partition, Sequence sequence) const {
-    const auto found = oversized.find(partition);
-    return found != oversized.end() && found->second.sequence == sequence;
-}
-
 void Dispatcher::Subscriber::on_freed(std::uint32_t message_bytes) {
     credit.give_back(message_bytes);
     wake_pull();
@@ -105,7 +100,6 @@ void Dispatcher::on_revoked(const GroupMember& member, PartitionIndex partition)
 void Dispatcher::on_released(const GroupMember& member, PartitionIndex partition, bool is_clean) {
     watcher_.unwatch({member.topic_id(), partition}, member.member_id());
     subscriber_of(member)->group->partition(partition).release_owner(is_clean);
-    subscriber_of(member)->oversized.erase(partition);
     // A revoked partition has a next owner.
     if (member.ended()) skipper_.on_released(*subscriber_of(member)->group, partition);
 }

@@ -78,7 +78,6 @@ class Dispatcher final : public GroupCoordinator::Listener {
         void on_queued(DeliveryId delivery_id);
         // Candidates, credit, ended or the PULL's end_requested changed.
         void wake_pull();
-        bool is_oversized(PartitionIndex partition, Sequence sequence) const;
         Outbox& outbox() const { return member->session().outbox(); }
 
         Dispatcher& dispatcher;
@@ -97,14 +96,6 @@ class Dispatcher final : public GroupCoordinator::Listener {
         std::set<PartitionIndex> unread;  // candidates that the disk did not let read
         Timer reread;
         SendMemory memory;
-        // A message that no frame can carry. Its partition waits there until it is removed or the group is moved.
-        struct Oversized {
-            Sequence sequence;
-            std::uint64_t pass = 0;  // of compaction; a later one may remove it
-            std::string reason;
-        };
-        std::map<PartitionIndex, Oversized> oversized;
-        MonoTime may_report_oversized_at{};
         MonoTime may_report_loss_at{};
         MonoTime paced_until{};  // for the backlog that it was sent last
     };
@@ -139,11 +130,6 @@ class Dispatcher final : public GroupCoordinator::Listener {
     Result<std::shared_ptr<PullRun>> accept_pull(const SessionSubscriptions* session,
                                                  const wire::Pull& pull);
     Result<void> report_lost_partition(Subscriber& consumer);
-    Result<void> report_oversized(Subscriber& consumer);
-    void note_oversized(PullRun& run, PartitionIndex partition,
-                        const Subscriber::Oversized& message);
-    std::uint64_t pass_at(const Subscriber& consumer, PartitionIndex partition,
-                          Sequence sequence) const;
     void request_end(PullRun& run);
     void end_pulls_before(const SessionSubscriptions& session, const PullRun* run);
     // Looks whether this PULL can go on or end, in a fiber.

@@ -150,13 +150,25 @@ void GroupPartition::progress(Sequence sequence, DeliveryId delivery_id, Reply r
     reply.ok();
 }
 
+bool GroupPartition::reject_undeliverable(Sequence sequence) {
+    if (has_ended_) return false;
+    const std::optional<DeliveryBook::Failed> failed = book_.reject_undeliverable(sequence);
+    if (failed) append_failure(*failed, true, Reply());
+    return failed.has_value();
+}
+
 void GroupPartition::write_failure(const DeliveryBook::Failed& failed, bool is_first, Reply reply) {
+    append_failure(failed, is_first, std::move(reply));
+    free_credit(failed.message_bytes);
+}
+
+void GroupPartition::append_failure(const DeliveryBook::Failed& failed, bool is_first,
+                                    Reply reply) {
     LedgerEvent event = event_of(LedgerEventType::FAIL, failed.sequence);
     event.number = failed.failures;
     event.mark = failed.mark;
     note_failure_time(failed.sequence, is_first);
     write(event, Pending::FAIL, std::move(reply));
-    free_credit(failed.message_bytes);
 }
 
 std::uint64_t GroupPartition::write(const LedgerEvent& event, Pending what, Reply reply) {

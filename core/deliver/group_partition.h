@@ -81,6 +81,8 @@ class GroupPartition final : public Ledger::Writer {
     void ack(Sequence sequence, Reply reply);
     void nack(Sequence sequence, DeliveryId delivery_id, wire::NackReason reason, Reply reply);
     void progress(Sequence sequence, DeliveryId delivery_id, Reply reply);
+    // It becomes a dead letter without a delivery. False if it is not due to be sent any more.
+    bool reject_undeliverable(Sequence sequence);
 
     // A message that the book calls dying. bury_begin: the mark of its INTENT; 0 when that is committed already.
     std::uint64_t bury_begin(Sequence sequence, Sequence twin_next_sequence);
@@ -129,6 +131,7 @@ class GroupPartition final : public Ledger::Writer {
     bool is_read_only() const { return overdue_count_ > 0; }
     void apply(const DeliveryBook::Ended& ended);
     void write_failure(const DeliveryBook::Failed& failed, bool is_first, Reply reply);
+    void append_failure(const DeliveryBook::Failed& failed, bool is_first, Reply reply);
     void note_failure_time(Sequence sequence, bool is_first);
     void free_credit(std::uint32_t message_bytes);
     void tell_ready();

@@ -15,7 +15,7 @@ namespace mortar {
 namespace {
 
 constexpr Duration LOSS_REPORT_INTERVAL = seconds(60);
-// Gaps use up no credit. After so many reads with gaps, a PULL looks at its other partitions and its deadline.
+// Gaps and oversized messages use up no credit. After so many reads with them, a PULL looks at its other partitions and its deadline.
 constexpr std::uint32_t SPARSE_READS_MAX = 64;
 
 std::uint32_t message_bytes(const Record& record) {
@@ -78,7 +78,6 @@ Result<std::shared_ptr<Dispatcher::PullRun>> Dispatcher::accept_pull(
     if (waiting != pulls_.end() && waiting->second.size() >= WAITING_PULL_COUNT_MAX)
         return make_error(ErrorCode::MAX_WAITING_PULLS, "64 PULLs wait on this connection already");
     MORTAR_TRY(report_lost_partition(*consumer));
-    MORTAR_TRY(report_oversized(*consumer));
     auto run = std::make_shared<PullRun>(*this, consumer);
     run->max_msgs = pull.max_msgs;
     run->max_bytes = pull.max_bytes;
@@ -107,36 +106,6 @@ Result<void> Dispatcher::report_lost_partition(Subscriber& consumer) {
         return make_error(ErrorCode::QUORUM_LOST, offline_error(key, *log).detail);
     }
     return {};
-}
-
-// Retryable for the same reason. After another error the libraries would join again and again.
-Result<void> Dispatcher::report_oversized(Subscriber& consumer) {
-    std::erase_if(consumer.oversized, [&](const auto& each) {
-        const auto& [partition, message] = each;
-        const bool may_be_gone =
-            consumer.group->partition(partition).book().settled().contains(message.sequence) ||
-            pass_at(consumer, partition, message.sequence) != message.pass;
-        if (may_be_gone) consumer.candidates.insert(partition);
-        return may_be_gone;
-    });
-    if (consumer.oversized.empty() || env_.clock.now() < consumer.may_report_oversized_at)
-        return {};
-    consumer.may_report_oversized_at = deadline_after(env_.clock, LOSS_REPORT_INTERVAL);
-    return make_error(ErrorCode::QUORUM_LOST, consumer.oversized.begin()->second.reason);
-}
-
-void Dispatcher::note_oversized(PullRun& run, PartitionIndex partition,
-                                const Subscriber::Oversized& message) {
-    env_.log.error("message_undeliverable",
-                   {{"group_id", std::to_string(run.consumer->group->group_id().value)},
-                    {"reason", message.reason}});
-    run.consumer->oversized[partition] = message;
-    request_end(run);  // the next PULL reports it
-}
-
-std::uint64_t Dispatcher::pass_at(const Subscriber& consumer, PartitionIndex partition,
-                                  Sequence sequence) const {
-    return messages_.stored().pass_of({consumer.group->topic_id(), partition}, sequence);
 }
 
 void Dispatcher::request_end(PullRun& run) {
@@ -314,8 +283,7 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
                                                ? next_range(source.book(), stored->stable_seq(),
                                                             std::max<std::uint64_t>(count_max, 1))
                                                : std::nullopt;
-        if (!range || consumer.memory.is_waiting(partition) ||
-            consumer.is_oversized(partition, range->from)) {
+        if (!range || consumer.memory.is_waiting(partition)) {
             consumer.candidates.erase(partition);  // on_ready brings it back
             return {};
         }
@@ -342,7 +310,6 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
         const bool is_backlog = std::min(range->through, range->from.plus(count_max - 1))
                                     .plus(BacklogPace::BACKLOG_COUNT_MIN) < stored->stable_seq();
         const std::uint64_t life = source.life();
-        const std::uint64_t pass = pass_at(consumer, partition, range->from);
         DeliveryObserver* observer = options_.observer;
         if (observer != nullptr) observer->on_read_started(consumer.member->member_id());
         Result<Messages> batch =
@@ -357,7 +324,16 @@ Result<void> Dispatcher::serve(Fiber& fiber, PullRun& run, PartitionIndex partit
             !consumer.member->ownership().is_served(partition))
             continue;
         if (batch.is(OVERSIZED_MESSAGE)) {
-            note_oversized(run, partition, {range->from, pass, batch.error().detail});
+            if (source.reject_undeliverable(range->from)) {
+                env_.log.warn("message_undeliverable",
+                              {{"group_id", std::to_string(consumer.group->group_id().value)},
+                               {"topic_id", std::to_string(consumer.group->topic_id().value)},
+                               {"partition", std::to_string(partition.value)},
+                               {"sequence", std::to_string(range->from.value)}});
+            }
+            starved_since_.erase(consumer.group->group_id());
+            ++sparse_count;
+            env_.scheduler.yield(fiber);
             continue;
         }
         if (!batch.ok()) {

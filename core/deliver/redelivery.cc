@@ -143,6 +143,15 @@ DeliveryBook::Failed DeliveryBook::reject(Sequence sequence) {
     return start_failing(take(sequence), UnsettledMark::DYING, NEVER);
 }
 
+std::optional<DeliveryBook::Failed> DeliveryBook::reject_undeliverable(Sequence sequence) {
+    const bool is_next = sequence == next_first_ && may_touch_more();
+    if (!is_next && standing(sequence) != Standing::READY) return std::nullopt;
+    Run message = is_next ? Run{sequence} : take(sequence);
+    if (is_next) next_first_ = sequence.next();
+    message.state = State::LEASED;  // as if it had been sent and rejected at once
+    return start_failing(message, UnsettledMark::DYING, NEVER);
+}
+
 DeliveryBook::Failed DeliveryBook::count_failure(Run message, bool with_backoff, MonoTime now,
                                                  Rng& jitter) {
     const std::uint16_t failures = plus_one_saturating(message.failures);

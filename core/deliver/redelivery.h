@@ -96,6 +96,8 @@ class DeliveryBook {
     Failed fail(Sequence sequence, bool with_backoff, MonoTime now, Rng& jitter);
     // LEASED -> FAILING, then DYING. No failure is counted: it dies at once.
     Failed reject(Sequence sequence);
+    // The same for a message that cannot be sent. Nothing unless it is READY, or the next to be touched.
+    std::optional<Failed> reject_undeliverable(Sequence sequence);
     void fail_flushed(Sequence sequence, MonoTime now);
 
     // Renews the lease; sequence is LEASED. It counts as being in a handler from now on.

@@ -16,6 +16,8 @@ namespace {
 // Contract L4.
 Result<void> check_replay(ByteSpan value) {
     const wire::Envelope envelope = MORTAR_TRY(wire::decode_envelope(value));
+    if (wire::is_value_omitted(envelope.original))
+        return make_error(ErrorCode::DLQ_PATH_OVERFLOW, wire::OMITTED_VALUE_REFUSAL);
     if (envelope.hops.size() <= wire::PATH_HOPS_MAX) return {};
     return make_error(ErrorCode::DLQ_PATH_OVERFLOW,
                       "it died " + std::to_string(envelope.hops.size()) +
@@ -142,6 +144,11 @@ const Admission::TopicRules& Admission::rules_of(TopicId topic_id) const {
         rules_.cleanup = topic->cleanup;
     }
     return rules_;
+}
+
+bool Admission::removes_settled(TopicId topic_id) const {
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    return topic != nullptr && topic->retention.policy.when_settled;
 }
 
 Result<void> Admission::check_key(const PublishRequest& pub) const {

@@ -52,6 +52,7 @@ class Admission {
         return partitions_.has_room_for(record_bytes);
     }
     bool allows_batches() const { return metadata_.catalog().features().stored_batches; }
+    bool removes_settled(TopicId topic_id) const;
 
     // Until cancelled.
     void sample_space(Fiber& fiber);

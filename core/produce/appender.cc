@@ -32,6 +32,9 @@ Result<Appended> Appender::append(Partition& partition, const ImportedRange& ran
     record.kind = range.batch.empty() ? RecordKind::GAP : RecordKind::KAFKA_BATCH;
     record.span = range.span;
     record.value = range.batch;
+    ByteVector extensions;
+    if (!range.batch.empty()) append_extension(extensions, Extension::IMPORTED, {});
+    record.extensions = extensions;
     return append_spanning(partition, record, range.latest_event_unix_ms);
 }
 
@@ -56,7 +59,7 @@ Result<Appended> Appender::append_whole(Partition& partition, Record record,
 
 Result<Appended> Appender::append_spanning(Partition& partition, Record record,
                                            std::uint64_t latest_event_unix_ms) const {
-    ByteVector extensions;
+    ByteVector extensions(record.extensions.begin(), record.extensions.end());
     if (const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
         latest > record.timestamp_unix_ms)
         append_latest_time(extensions, latest);

@@ -60,7 +60,7 @@ class Appender {
 
   private:
     Record stamp(Record record) const;
-    // record: stamped, with all fields but the extensions.
+    // record: stamped, with all fields but the extensions that hold times.
     Result<Appended> append_spanning(Partition& partition, Record record,
                                      std::uint64_t latest_event_unix_ms) const;
     // record: stamped, with the fields of the first message that do not depend on its contents.

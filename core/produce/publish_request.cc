@@ -3,12 +3,17 @@
 namespace mortar {
 namespace {
 
-constexpr std::size_t TIME_EXTENSION_BYTES = 5 + 8;
+constexpr std::size_t EMPTY_EXTENSION_BYTES = 5;
+constexpr std::size_t TIME_EXTENSION_BYTES = EMPTY_EXTENSION_BYTES + 8;
 
 }  // namespace
 
 std::size_t EncodedBatch::stored_bytes() const {
     return record_bytes(RECORD_SPAN_BYTES, value.size()) + 2 * TIME_EXTENSION_BYTES;
+}
+
+std::size_t ImportedRange::stored_bytes() const {
+    return EncodedBatch{batch}.stored_bytes() + EMPTY_EXTENSION_BYTES;
 }
 
 std::size_t BatchRequest::stored_bytes() const {

@@ -86,7 +86,7 @@ struct ImportedRange {
     ByteSpan batch;  // validated, and possibly sparse; empty for a gap
     std::uint64_t latest_event_unix_ms = 0;
 
-    std::size_t stored_bytes() const { return EncodedBatch{batch}.stored_bytes(); }
+    std::size_t stored_bytes() const;
 };
 
 // The message is committed.

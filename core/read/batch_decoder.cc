@@ -53,22 +53,21 @@ Result<void> BatchDecoder::advance(Yielder& yielder) {
 }
 
 Result<void> BatchDecoder::add_message(Yielder& yielder, DecodedRun& run) {
-    const std::optional<Record> message = MORTAR_TRY(expander_.read(yielder));
+    const ExpandedMessage expanded = MORTAR_TRY(expander_.read(yielder));
+    const Record& message = expanded.record;
     largest_message_bytes_ = std::max(largest_message_bytes_, expander_.encoded_bytes());
     DecodedRun::Entry& entry = run.entries.emplace_back();
     entry.index = static_cast<std::uint32_t>(sequence_distance(batch_.sequence, position_));
     entry.offset = static_cast<std::uint32_t>(run.bytes.size());
-    entry.is_oversized = !message;
-    if (message) {
-        entry.key_bytes = static_cast<std::uint8_t>(message->key.size());
-        entry.value_bytes = static_cast<std::uint32_t>(message->value.size());
-        entry.extensions_bytes = static_cast<std::uint32_t>(message->extensions.size());
-        largest_extensions_bytes_ = std::max(largest_extensions_bytes_, message->extensions.size());
-        // A large message is the first, and is then copied only once.
-        if (run.bytes.empty()) run.bytes.reserve(entry.size_bytes());
-        for (const ByteSpan part : {message->key, message->value, message->extensions})
-            ByteWriter(run.bytes).bytes(part);
-    }
+    entry.is_oversized = expanded.is_oversized;
+    entry.key_bytes = static_cast<std::uint8_t>(message.key.size());
+    entry.value_bytes = static_cast<std::uint32_t>(message.value.size());
+    entry.extensions_bytes = static_cast<std::uint32_t>(message.extensions.size());
+    largest_extensions_bytes_ = std::max(largest_extensions_bytes_, message.extensions.size());
+    // A large message is the first, and is then copied only once.
+    if (run.bytes.empty()) run.bytes.reserve(entry.size_bytes());
+    for (const ByteSpan part : {message.key, message.value, message.extensions})
+        ByteWriter(run.bytes).bytes(part);
     return advance(yielder);
 }
 

@@ -17,7 +17,7 @@ struct DecodedRun {
         std::uint32_t value_bytes = 0;
         std::uint32_t extensions_bytes = 0;
         std::uint8_t key_bytes = 0;
-        bool is_oversized = false;  // it then has no bytes
+        bool is_oversized = false;  // its bytes are then those of its excerpt
 
         std::size_t size_bytes() const {
             return std::size_t{key_bytes} + value_bytes + extensions_bytes;

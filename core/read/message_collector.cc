@@ -67,11 +67,11 @@ Result<void> MessageCollector::add_kafka_batch(const Record& batch) {
     Yielder never;
     BatchExpander expander(batch);
     while (MORTAR_TRY(expander.next(never))) {
-        std::optional<Record> message = MORTAR_TRY(expander.read(never));
-        MORTAR_ASSERT(message.has_value());
-        message->key = copy(message->key);
-        message->extensions = copy(message->extensions);
-        result_.records.push_back(*message);
+        ExpandedMessage message = MORTAR_TRY(expander.read(never));
+        MORTAR_ASSERT(!message.is_oversized);
+        message.record.key = copy(message.record.key);
+        message.record.extensions = copy(message.record.extensions);
+        result_.records.push_back(message.record);
     }
     return {};
 }
@@ -87,7 +87,7 @@ void MessageCollector::add(const DecodedRun& run) {
     auto end = first;
     std::size_t bytes = 0;
     advance_to(sequence_at(first));
-    while (end != run.entries.end() && !is_full() && !end->is_oversized) {
+    while (end != run.entries.end() && !is_full() && (takes_excerpts_ || !end->is_oversized)) {
         bytes += end->size_bytes();
         used_bytes_ += sizeof(DecodedRun::Entry) + end->size_bytes();
         ++count_;

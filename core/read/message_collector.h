@@ -11,7 +11,8 @@ namespace mortar {
 
 class MessageCollector {
   public:
-    explicit MessageCollector(const WantedRecords& wanted) : wanted_(wanted), next_(wanted.from) {}
+    MessageCollector(const WantedRecords& wanted, bool takes_excerpts)
+        : wanted_(wanted), takes_excerpts_(takes_excerpts), next_(wanted.from) {}
 
     Sequence next() const { return next_; }
     bool is_empty() const { return next_ == wanted_.from; }
@@ -23,7 +24,7 @@ class MessageCollector {
     // Both must cover next(). False, and no change, for a batch that should be cached: one that is compressed, large, or wanted
     // only in part (a native one: in a small part).
     Result<bool> try_add(const Record& stored);
-    // It stops before an oversized message.
+    // It stops before an oversized message, unless it takes excerpts.
     void add(const DecodedRun& run);
     // stored: what the records came from.
     Messages finish(RecordBatch stored);
@@ -39,6 +40,7 @@ class MessageCollector {
     ByteSpan copy(ByteSpan bytes);
 
     WantedRecords wanted_;
+    bool takes_excerpts_;
     Sequence next_;
     std::uint64_t used_bytes_ = 0;
     std::uint64_t count_ = 0;  // of the messages before next_

@@ -18,8 +18,10 @@ Error oversized_message(PartitionKey key, Sequence sequence) {
     return make_error(
         OVERSIZED_MESSAGE,
         fmt::format("sequence {} of partition {} is too large for the native protocol (15.75 MiB, "
-                    "or 65535 bytes of key): read it with a Kafka client, or seek to sequence {}",
-                    sequence.value, key.partition.value, sequence.next().value));
+                    "or 65535 bytes of key): read its offset {} with a Kafka client, or seek to "
+                    "sequence {}",
+                    sequence.value, key.partition.value, sequence.value - 1,
+                    sequence.next().value));
 }
 
 Error undecodable_batch(PartitionKey key, Sequence sequence, const Error& cause) {
@@ -46,7 +48,8 @@ class MessageReader::Impl {
         if (partition == nullptr) return changed_meanwhile(key);
         LogIdentity source{key, partition->shared_log(), partition->log().cut_id(),
                            stored_.pass_of(key, from), filter.visibility};
-        MessageCollector result({from, through, filter.count_max, bytes_max});
+        MessageCollector result({from, through, filter.count_max, bytes_max},
+                                filter.takes_excerpts);
         StoredRecords stored;
         Result<bool> added = add_decoded(fiber, source, nullptr, result);
         if (added.ok() && !*added) {

@@ -21,6 +21,8 @@ enum class Visibility : std::uint8_t {
 struct ReadFilter {
     std::uint64_t count_max = UINT64_MAX;  // of messages; it does not shorten a gap
     Visibility visibility = Visibility::COMMITTED;
+    bool takes_excerpts =
+        false;  // of oversized messages (see ExpandedMessage), instead of an error
 };
 
 inline constexpr std::uint64_t NOT_COMPACTED = 0;

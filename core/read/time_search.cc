@@ -7,10 +7,33 @@ namespace {
 
 constexpr std::uint64_t TIME_SCAN_BYTES = 64U << 10;
 
+// A mirror takes nothing but imports, and none follows its promotion. So this never decreases, as a search requires of a time.
+std::uint64_t rank_of_origin(const Record& record) {
+    return is_imported(record) ? 0 : 1;
+}
+
 }  // namespace
 
 Result<Sequence> TimeSearch::by_stored_time(Fiber& fiber, std::uint64_t unix_ms) {
-    return first_at_or_after(fiber, first_, unix_ms, latest_time_of);
+    const Sequence first_own = MORTAR_TRY(first_at_or_after(fiber, first_, 1, rank_of_origin));
+    if (first_own > first_) {
+        TimeSearch imports(reader_, key_, first_, std::min(first_own, end_));
+        const Sequence found = MORTAR_TRY(imports.by_record_time(fiber, unix_ms));
+        if (found < imports.end_) return found;
+    }
+    return first_at_or_after(fiber, first_own, unix_ms, latest_time_of);
+}
+
+Result<Sequence> TimeSearch::by_record_time(Fiber& fiber, std::uint64_t unix_ms) {
+    const auto wanted = static_cast<std::int64_t>(std::min<std::uint64_t>(unix_ms, INT64_MAX));
+    while (true) {
+        const Sequence first = first_;
+        const Result<std::optional<Found>> found = by_event_time(fiber, wanted);
+        if (found.ok()) return found->has_value() ? (*found)->sequence : std::max(first_, end_);
+        if (!found.is(ErrorCode::OUT_OF_RANGE)) return found.error();
+        first_ = MORTAR_TRY(reader_.view().range_of(key_)).first;
+        if (first_ == first) return found.error();
+    }
 }
 
 // The binary search finds the record, unless the one that raised the latest time was deleted. The index then takes over, until

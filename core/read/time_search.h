@@ -1,6 +1,6 @@
 // TimeSearch finds a partition's messages by time, among those that it held when the search began. It decompresses a batch only
 // if its head says that the result may be inside. As in Kafka, markers and aborted messages count.
-// Errors:   those of TopicReader. The searches by event time give OUT_OF_RANGE if retention overtakes them.
+// Errors:   those of TopicReader. by_event_time and highest_event_time give OUT_OF_RANGE if retention overtakes them.
 // Suspends: all.
 #pragma once
 
@@ -21,8 +21,10 @@ class TimeSearch {
     TimeSearch(TopicReader& reader, PartitionKey key, const TopicView::Range& range)
         : TimeSearch(reader, key, range.first, range.last.next()) {}
 
-    // The first message that was stored at or after that time, or else the end.
+    // The first message that was stored at or after that time, or else the end. For an imported one, its event time counts.
     Result<Sequence> by_stored_time(Fiber& fiber, std::uint64_t unix_ms);
+    // As by_event_time, but it gives the end if there is none, and starts again if retention overtakes it.
+    Result<Sequence> by_record_time(Fiber& fiber, std::uint64_t unix_ms);
     // The first message whose event time is at least that.
     Result<std::optional<Found>> by_event_time(Fiber& fiber, std::int64_t unix_ms);
     // NO_EVENT_TIME if there is no message. It reads all that the partition's EventTimeIndex does not cover, and all that is compacted.

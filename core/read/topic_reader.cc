@@ -99,6 +99,8 @@ Result<Sequence> TopicReader::resolve(Fiber& fiber, PartitionKey key,
             return Sequence(request.value);
         case LocateRequest::Origin::TIME:
             return TimeSearch(*this, key, range.first, end).by_stored_time(fiber, request.value);
+        case LocateRequest::Origin::RECORD_TIME:
+            return TimeSearch(*this, key, range.first, end).by_record_time(fiber, request.value);
         case LocateRequest::Origin::LAST:
             return start_of_last(fiber, key, request.value);
     }
@@ -205,7 +207,8 @@ Result<bool> TopicReader::read_partition(Fiber& fiber, const ReadRequest& reques
         if (from > stable) return true;
         const Result<Messages> read = read_messages(
             fiber, request.topic_id, position, stable,
-            std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES), {count_max - result.count()});
+            std::min<std::uint64_t>(bytes_max, READ_STEP_BYTES),
+            {.count_max = count_max - result.count(), .takes_excerpts = request.takes_excerpts});
         const bool is_blocked = read.ok() ? read->gap_end() > from && !request.passes_gaps
                                           : is_about_message(read.error());
         if (is_blocked && result.count() > count_before) return true;

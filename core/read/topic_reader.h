@@ -16,8 +16,9 @@
 namespace mortar {
 
 struct LocateRequest {
-    // What `value` is: unused, unused, a sequence, a Unix time in milliseconds, or a number of messages before the end.
-    enum class Origin : std::uint8_t { EARLIEST, LATEST, SEQUENCE, TIME, LAST };
+    // What `value` is: unused, unused, a sequence, a Unix time in milliseconds, a number of messages before the end, or a
+    // Unix time that is compared with event times.
+    enum class Origin : std::uint8_t { EARLIEST, LATEST, SEQUENCE, TIME, LAST, RECORD_TIME };
 
     TopicId topic_id;
     PartitionIndex partition = ANY_PARTITION;  // all
@@ -34,9 +35,10 @@ struct ReadRequest {
     TopicId topic_id;
     std::vector<ReadPosition> positions;
     std::size_t count_max = 1;
-    std::size_t bytes_max = 1;  // as the sink counts them; the first message may exceed it
-    MonoTime wait_until;        // for the first message
-    bool passes_gaps = false;   // otherwise a partition's messages end before a gap
+    std::size_t bytes_max = 1;    // as the sink counts them; the first message may exceed it
+    MonoTime wait_until;          // for the first message
+    bool passes_gaps = false;     // otherwise a partition's messages end before a gap
+    bool takes_excerpts = false;  // as in ReadFilter
 };
 
 // Its bytes are borrowed only for the call.
@@ -88,6 +90,7 @@ class TopicReader {
         return messages_.stored().pass_of(key, sequence);
     }
 
+    const Clock& clock() const { return env_.clock; }
     const TopicView& view() const { return view_; }
     MessageReader& messages() { return messages_; }
 

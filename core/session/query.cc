@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/read/kafka_sample.h"
 #include "core/retention/companions.h"
 #include "core/retention/retention_service.h"
 #include "core/session/long_ids.h"
@@ -91,7 +92,7 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
             if (!request->is_peek)
                 retention_.on_reader(request->topic_id, std::span(&location.position, 1));
         }
-        return encode_locations(locations);
+        return encode_locations(locations, request->by_record_time);
     }
     if (const auto* request = std::get_if<wire::Seek>(&query)) {
         MORTAR_TRY(retention_.before_group_moved(fiber, request->group));
@@ -102,6 +103,8 @@ Result<ByteVector> QueryHandler::serve(Fiber& fiber, const QueryRequest& query,
         return wire::encode_result(MORTAR_TRY(delivery_.describe_group(fiber, request)));
     wire::TopicDescription topic = MORTAR_TRY(describe_topic(fiber, request.name));
     MORTAR_TRY(check_can_name(ids, topic.topic_id));
+    if (request.looks_for_kafka)
+        topic.has_kafka_records = MORTAR_TRY(has_kafka_records(fiber, reader_, topic.topic_id));
     topic.hold = retention_.hold_of(topic.topic_id);
     conceal_group(topic.hold, request.name, viewer);
     for (wire::PartitionDescription& partition : topic.partitions) {

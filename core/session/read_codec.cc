@@ -40,15 +40,18 @@ wire::StoredMessage to_stored_message(const ReadMessage& message, ByteSpan kafka
 }  // namespace
 
 LocateRequest to_locate_request(const wire::Locate& locate) {
-    return {locate.topic_id, locate.partition, to_origin(locate.origin), locate.value};
+    const bool is_record_time = locate.by_record_time && locate.origin == wire::Origin::TIME;
+    return {locate.topic_id, locate.partition,
+            is_record_time ? LocateRequest::Origin::RECORD_TIME : to_origin(locate.origin),
+            locate.value};
 }
 
-ByteVector encode_locations(const std::vector<ReadLocation>& locations) {
+ByteVector encode_locations(const std::vector<ReadLocation>& locations, bool by_record_time) {
     std::vector<wire::Location> result;
     result.reserve(locations.size());
     for (const auto& [position, last_seq] : locations)
         result.push_back({{position.partition, position.sequence}, last_seq});
-    return wire::encode_result(result);
+    return wire::encode_result(result, by_record_time);
 }
 
 ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at) {
@@ -62,6 +65,7 @@ ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at) {
         read.max_bytes == 0 ? wire::READ_BYTES_MAX : std::min(read.max_bytes, wire::READ_BYTES_MAX);
     request.wait_until = arrived_at + milliseconds(std::min(read.wait_ms, wire::READ_WAIT_MS_MAX));
     request.passes_gaps = read.passes_gaps;
+    request.takes_excerpts = read.takes_excerpts;
     return request;
 }
 

@@ -9,7 +9,7 @@
 namespace mortar {
 
 LocateRequest to_locate_request(const wire::Locate& locate);
-ByteVector encode_locations(const std::vector<ReadLocation>& locations);
+ByteVector encode_locations(const std::vector<ReadLocation>& locations, bool by_record_time);
 
 // Applies the protocol's defaults and limits. arrived_at: when the request's wait began.
 ReadRequest to_read_request(const wire::Read& read, MonoTime arrived_at);

@@ -150,19 +150,30 @@ void put_request(ByteVector& out, Op op, const Write& write) {
 
 // The flag that every query may have. What it adds follows the flags.
 constexpr std::uint16_t QUERY_FLAG = 1 << 0;
-constexpr std::uint16_t READ_FLAG_KAFKA = 1 << 2;
+// Asks DESCRIBE, LOCATE or READ for what is particular to Kafka's records.
+constexpr std::uint16_t KAFKA_FLAG = 1 << 2;
 constexpr std::uint16_t READ_FLAG_GAPS = 1 << 3;
+constexpr std::uint16_t READ_FLAG_EXCERPTS = 1 << 4;
 
-void put_flag(ByteWriter& to, bool is_set) {
-    to.u16(is_set ? QUERY_FLAG : 0);
+void put_flag(ByteWriter& to, bool is_set, bool is_about_kafka = false) {
+    to.u16((is_set ? QUERY_FLAG : 0) | (is_about_kafka ? KAFKA_FLAG : 0));
 }
 
 // As in version 1, an unknown flag is ignored and permits a tail.
 template <class Request, class OnFlag>
-Result<Request> finish_request(FieldReader& in, Request request, const OnFlag& on_flag) {
+Result<Request> finish_request(FieldReader& in, Request request, const OnFlag& on_flag,
+                               bool Request::*kafka_flag = nullptr) {
     const std::uint16_t flags = in.u16("flags");
     if ((flags & QUERY_FLAG) != 0) on_flag(request);
-    return in.finish_flagged(request, flags, QUERY_FLAG);
+    if (kafka_flag == nullptr) return in.finish_flagged(request, flags, QUERY_FLAG);
+    request.*kafka_flag = (flags & KAFKA_FLAG) != 0;
+    return in.finish_flagged(request, flags, QUERY_FLAG | KAFKA_FLAG);
+}
+
+std::vector<Location> take_locations(FieldReader& in) {
+    return take_list(in, "locations_len", UINT16_MAX, [&] {
+        return Location{take_position(in), in.id<Sequence>("last_seq")};
+    });
 }
 
 }  // namespace
@@ -210,7 +221,7 @@ void encode(ByteVector& out, const Describe& describe) {
     put_request(out, Op::DESCRIBE, [&](ByteWriter& to) {
         to.u8(static_cast<std::uint8_t>(describe.subject));
         put_text(to, describe.name);
-        put_flag(to, !describe.messages.empty());
+        put_flag(to, !describe.messages.empty(), describe.looks_for_kafka);
         if (!describe.messages.empty())
             put_list(to, describe.messages, [&](const Position& each) { put_position(to, each); });
     });
@@ -218,13 +229,15 @@ void encode(ByteVector& out, const Describe& describe) {
 
 Result<Describe> decode_describe(ByteSpan payload) {
     FieldReader in("DESCRIBE", payload);
-    return finish_request(in,
-                          Describe{in.one_of("subject", Subject::GROUP),
-                                   std::string(in.text("name", in.u16("name_len")))},
-                          [&](Describe& describe) {
-                              describe.messages = take_list(in, "messages_len", POSITION_COUNT_MAX,
-                                                            [&] { return take_position(in); });
-                          });
+    return finish_request(
+        in,
+        Describe{in.one_of("subject", Subject::GROUP),
+                 std::string(in.text("name", in.u16("name_len")))},
+        [&](Describe& describe) {
+            describe.messages = take_list(in, "messages_len", POSITION_COUNT_MAX,
+                                          [&] { return take_position(in); });
+        },
+        &Describe::looks_for_kafka);
 }
 
 ByteVector encode_result(const TopicDescription& result) {
@@ -240,8 +253,10 @@ ByteVector encode_result(const TopicDescription& result) {
             to.u64(partition.size_bytes);
             to.u8(partition.is_available ? 1 : 0);
         });
-        const bool has_progress = !std::ranges::all_of(
-            result.partitions, &PartitionProgress::is_empty, &PartitionDescription::progress);
+        const bool has_progress =
+            result.has_kafka_records ||
+            !std::ranges::all_of(result.partitions, &PartitionProgress::is_empty,
+                                 &PartitionDescription::progress);
         const bool has_more = has_progress || !result.settings.empty();
         if (result.hold.kind == RetentionHold::Kind::NONE && !has_more) return;
         to.u8(static_cast<std::uint8_t>(result.hold.kind));
@@ -250,6 +265,7 @@ ByteVector encode_result(const TopicDescription& result) {
         if (!has_progress) return;
         for (const PartitionDescription& partition : result.partitions)
             put_progress(to, partition.progress);
+        if (result.has_kafka_records) to.u8(1);
     });
 }
 
@@ -270,6 +286,8 @@ Result<TopicDescription> decode_topic_description(ByteSpan result) {
     if (tail.has_failed()) {
         for (PartitionDescription& partition : topic.partitions)
             partition.progress = {};
+    } else {
+        topic.has_kafka_records = tail.remaining() > 0 && tail.u8("kafka") == 1;
     }
     return in.finish_with_tail(topic);
 }
@@ -310,32 +328,42 @@ void encode(ByteVector& out, const Locate& locate) {
         to.id(locate.partition);
         to.u8(static_cast<std::uint8_t>(locate.origin));
         to.u64(locate.value);
-        put_flag(to, locate.is_peek);
+        put_flag(to, locate.is_peek, locate.by_record_time);
     });
 }
 
 Result<Locate> decode_locate(ByteSpan payload, TopicIds ids) {
     FieldReader in("LOCATE", payload);
-    return finish_request(in,
-                          Locate{in.topic_id(ids), in.id<PartitionIndex>("partition"),
-                                 in.one_of("origin", Origin::LAST), in.u64("value")},
-                          [](Locate& locate) { locate.is_peek = true; });
+    return finish_request(
+        in,
+        Locate{in.topic_id(ids), in.id<PartitionIndex>("partition"),
+               in.one_of("origin", Origin::LAST), in.u64("value")},
+        [](Locate& locate) { locate.is_peek = true; }, &Locate::by_record_time);
 }
 
-ByteVector encode_result(const std::vector<Location>& result) {
+ByteVector encode_result(const std::vector<Location>& result, bool by_record_time) {
     return written([&](ByteWriter& to) {
         put_list(to, result, [&](const Location& location) {
             put_position(to, location.position);
             to.id(location.last_seq);
         });
+        if (by_record_time) to.u8(1);
     });
 }
 
 Result<std::vector<Location>> decode_locate_result(ByteSpan result) {
     FieldReader in("LOCATE result", result);
-    return in.finish_with_tail(take_list(in, "locations_len", UINT16_MAX, [&] {
-        return Location{take_position(in), in.id<Sequence>("last_seq")};
-    }));
+    return in.finish_with_tail(take_locations(in));
+}
+
+Result<std::vector<Location>> decode_record_time_result(ByteSpan result) {
+    FieldReader in("LOCATE result", result);
+    const std::vector<Location> locations = take_locations(in);
+    if (in.has_failed() || (in.remaining() > 0 && in.u8("by_record_time") == 1))
+        return in.finish_with_tail(locations);
+    return make_error(ErrorCode::UPGRADE_REQUIRED,
+                      "the leader runs an older release, which searches by record timestamps only "
+                      "for Kafka's own tools");
 }
 
 void encode(ByteVector& out, const Read& read) {
@@ -345,9 +373,9 @@ void encode(ByteVector& out, const Read& read) {
         to.u32(read.max_bytes);
         to.u16(read.wait_ms);
         put_list(to, read.positions, [&](const Position& each) { put_position(to, each); });
-        to.u16((read.peek_bytes ? QUERY_FLAG : 0) |
-               (read.wants_kafka_fields ? READ_FLAG_KAFKA : 0) |
-               (read.passes_gaps ? READ_FLAG_GAPS : 0));
+        to.u16((read.peek_bytes ? QUERY_FLAG : 0) | (read.wants_kafka_fields ? KAFKA_FLAG : 0) |
+               (read.passes_gaps ? READ_FLAG_GAPS : 0) |
+               (read.takes_excerpts ? READ_FLAG_EXCERPTS : 0));
         if (read.peek_bytes) to.u32(*read.peek_bytes);
     });
 }
@@ -358,9 +386,11 @@ Result<Read> decode_read(ByteSpan payload, TopicIds ids) {
               take_positions(in)};
     const std::uint16_t flags = in.u16("flags");
     if ((flags & QUERY_FLAG) != 0) read.peek_bytes = in.u32("peek_bytes");
-    read.wants_kafka_fields = (flags & READ_FLAG_KAFKA) != 0;
+    read.wants_kafka_fields = (flags & KAFKA_FLAG) != 0;
+    read.takes_excerpts = (flags & READ_FLAG_EXCERPTS) != 0;
     read.passes_gaps = (flags & READ_FLAG_GAPS) != 0;
-    return in.finish_flagged(read, flags, QUERY_FLAG | READ_FLAG_KAFKA | READ_FLAG_GAPS);
+    return in.finish_flagged(read, flags,
+                             QUERY_FLAG | KAFKA_FLAG | READ_FLAG_GAPS | READ_FLAG_EXCERPTS);
 }
 
 std::size_t ReadResultWriter::size_of(const StoredMessage& message) {

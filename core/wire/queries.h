@@ -51,6 +51,7 @@ struct Describe {
     Subject subject = Subject::TOPIC;
     std::string name;
     std::vector<Position> messages = {};  // of a group: which of these has it settled?
+    bool looks_for_kafka = false;         // of a topic: sets TopicDescription::has_kafka_records
 };
 struct PartitionDescription {
     Sequence first_seq;  // last_seq + 1 if the partition is empty
@@ -65,6 +66,7 @@ struct TopicDescription {
     std::vector<PartitionDescription> partitions;
     RetentionHold hold = {};
     TopicSettings settings = {};
+    bool has_kafka_records = false;  // by a sample; older brokers never say so
 };
 struct CursorDescription {
     Sequence next_seq;  // the first unsettled message
@@ -88,7 +90,8 @@ struct Locate {
     PartitionIndex partition = ANY_PARTITION;  // all
     Origin origin = Origin::EARLIEST;
     std::uint64_t value = 0;
-    bool is_peek = false;  // it holds nothing against retention
+    bool is_peek = false;         // it holds nothing against retention
+    bool by_record_time = false;  // TIME compares Kafka's record timestamps, as ListOffsets does
 };
 struct Location {
     Position position;
@@ -104,7 +107,8 @@ struct Read {
     // A peek holds nothing against retention, and returns at most this much of each value.
     std::optional<std::uint32_t> peek_bytes = {};
     bool wants_kafka_fields = false;
-    bool passes_gaps = false;  // the result then ends with ReadResult::gap_ends
+    bool passes_gaps = false;     // the result then ends with ReadResult::gap_ends
+    bool takes_excerpts = false;  // of Kafka records that no frame can carry, instead of an error
 };
 inline constexpr std::uint16_t STORED_FLAG_KAFKA = 1 << 8;
 struct StoredMessage {
@@ -192,12 +196,15 @@ Result<Seek> decode_seek(ByteSpan payload, TopicIds ids = TopicIds::SHORT);
 ByteVector encode_result(const ListResult& result);
 ByteVector encode_result(const TopicDescription& result);
 ByteVector encode_result(const GroupDescription& result);
-ByteVector encode_result(const std::vector<Location>& result);
+// by_record_time confirms that flag of the request, which older brokers ignore.
+ByteVector encode_result(const std::vector<Location>& result, bool by_record_time = false);
 ByteVector encode_result(const SeekResult& result);
 Result<ListResult> decode_list_result(ByteSpan result, Subject subject);
 Result<TopicDescription> decode_topic_description(ByteSpan result);
 Result<GroupDescription> decode_group_description(ByteSpan result);
 Result<std::vector<Location>> decode_locate_result(ByteSpan result);
+// For a LOCATE with by_record_time. UPGRADE_REQUIRED if the broker has ignored it.
+Result<std::vector<Location>> decode_record_time_result(ByteSpan result);
 Result<std::vector<StoredMessage>> decode_read_result(ByteSpan result);
 // For a READ with passes_gaps.
 Result<ReadResult> decode_read_result_with_gaps(ByteSpan result);

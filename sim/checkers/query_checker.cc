@@ -12,6 +12,13 @@
 namespace mortar::sim {
 namespace {
 
+// An imported record counts as stored at its own timestamp, unlike a dead letter or a replay.
+std::uint64_t searched_time(const SeenRecord& record) {
+    return record.is_from_kafka && record.first_timestamp_unix_ms != 0
+               ? record.first_timestamp_unix_ms
+               : record.timestamp_unix_ms;
+}
+
 class QueriesTrue : public Checker {
   public:
     QueriesTrue(const WorldView& world, std::shared_ptr<DurableLogs> logs, Violations& violations)
@@ -90,20 +97,19 @@ class QueriesTrue : public Checker {
             if (find_covering(log, range.last) == nullptr) return false;
             for (auto at = log.lower_bound(range.first); at != log.end() && at->first <= range.last;
                  ++at)
-                expect(
-                    at->second.timestamp_unix_ms < range.unix_ms || world_.is_gap(key, at->first),
-                    "a search by time misses nothing, whatever the leaders' clocks did", key,
-                    at->first, "was passed over");
+                expect(searched_time(at->second) < range.unix_ms || world_.is_gap(key, at->first),
+                       "a search by time misses nothing, whatever the leaders' clocks did", key,
+                       at->first, "was passed over");
             return true;
         });
         for (const TimeBound& bound : time_bounds_[key]) {
             auto stored = log.find(bound.sequence);
             if (stored == log.end()) continue;
             // If the first such message is gone, the next one takes its place, even if the clock had stepped back in between.
-            while (!bound.is_earlier && stored->second.timestamp_unix_ms < bound.unix_ms &&
+            while (!bound.is_earlier && searched_time(stored->second) < bound.unix_ms &&
                    stored != log.begin() && world_.is_gap(key, std::prev(stored)->first))
                 --stored;
-            expect((stored->second.timestamp_unix_ms < bound.unix_ms) == bound.is_earlier ||
+            expect((searched_time(stored->second) < bound.unix_ms) == bound.is_earlier ||
                        world_.is_gap(key, bound.sequence),
                    "LOCATE finds the first message that was stored at or after a time", key,
                    bound.sequence, bound.is_earlier ? "was passed over" : "was stored earlier");

@@ -19,6 +19,7 @@ constexpr std::uint8_t EXTENSION_OF_HEADERS = 1;
 constexpr std::uint8_t EXTENSION_OF_FIRST_TIME = 2;
 constexpr std::uint8_t EXTENSION_OF_BATCH = 4;
 constexpr std::uint8_t EXTENSION_OF_TOMBSTONE = 10;
+constexpr std::uint8_t EXTENSION_OF_IMPORT = 11;
 constexpr std::uint8_t EXTENSION_OF_CHUNK = 16;
 constexpr std::uint8_t BATCH_FLAG_NULL_VALUE = 2;
 constexpr std::uint8_t BATCH_FLAG_EMPTY_KEY = 4;
@@ -85,6 +86,14 @@ void read_content(ByteSpan key, ByteSpan value, ByteSpan extensions, SeenRecord&
     }
 }
 
+bool has_extension(ByteSpan extensions, std::uint8_t type) {
+    for (ByteReader reader(extensions); reader.remaining() > 0 && !reader.failed();) {
+        if (reader.u8() == type) return true;
+        (void)reader.bytes(reader.u32());
+    }
+    return false;
+}
+
 ByteSpan original_of(ByteSpan envelope) {
     if (envelope.size() < ENVELOPE_HOPS_AT) return {};
     const std::size_t hop_count = field<std::uint8_t>(envelope, ENVELOPE_HOPS_AT - 1);
@@ -127,7 +136,7 @@ std::vector<SeenRecord> native_messages(const SeenRecord& head, ByteSpan value) 
     return messages;
 }
 
-std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
+std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value, bool is_imported) {
     const auto batch = kafka_wire::decode_stored_batch(value, head.sequence - 1);
     if (!batch || static_cast<std::uint64_t>(batch->end_offset) != head.span.last) return {};
     if (batch->marker() != kafka_wire::Marker::NONE) {
@@ -154,6 +163,8 @@ std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
         message.headers_digest = record.native_headers_digest();
         message.is_tombstone = !record.value;
         message.event_unix_ms = record.timestamp_unix_ms;
+        if (is_imported && record.timestamp_unix_ms > 0)
+            message.first_timestamp_unix_ms = static_cast<std::uint64_t>(record.timestamp_unix_ms);
         if (record.key) message.key_digest = digest_of_key(as_byte_span(*record.key));
     }
     if (previous < head.span.last)
@@ -161,10 +172,12 @@ std::vector<SeenRecord> kafka_messages(SeenRecord head, ByteSpan value) {
     return messages;
 }
 
-std::vector<SeenRecord> expand(const SeenRecord& head, std::uint64_t kind, ByteSpan value) {
+std::vector<SeenRecord> expand(const SeenRecord& head, const RecordParts& parts) {
     std::vector<SeenRecord> messages;
-    if (kind == KIND_KAFKA_BATCH) messages = kafka_messages(head, value);
-    if (kind == KIND_NATIVE_BATCH) messages = native_messages(head, value);
+    if (parts.kind == KIND_KAFKA_BATCH)
+        messages =
+            kafka_messages(head, parts.value, has_extension(parts.extensions, EXTENSION_OF_IMPORT));
+    if (parts.kind == KIND_NATIVE_BATCH) messages = native_messages(head, parts.value);
     if (messages.empty())
         messages.push_back(gap_between(head, head.sequence - 1, head.span.last + 1));
     return messages;
@@ -206,7 +219,7 @@ ParsedRecord parse_record_parts(SeenRecord head, const RecordParts& parts) {
     head.is_published = parts.kind == 0 || parts.kind == KIND_REPLAY;
     if (parts.has_span()) {
         head.span = {head.sequence, head.sequence + parts.span - 1};
-        return {head, expand(head, parts.kind, parts.value), parts.value};
+        return {head, expand(head, parts), parts.value};
     }
     if (parts.kind == KIND_DEAD_LETTER) head.death = death_of(parts.value);
     if (parts.kind == KIND_REPLAY) {

@@ -56,7 +56,7 @@ struct SeenRecord {
     bool is_published = true;  // by a PUB; else it is from Kafka, or the broker wrote it
     std::optional<SeenDeath> death = {};
     std::uint64_t timestamp_unix_ms = 0;
-    std::uint64_t first_timestamp_unix_ms = 0;  // that a dead letter or a replay has inherited
+    std::uint64_t first_timestamp_unix_ms = 0;  // that a dead letter, replay or import inherits
     std::uint64_t headers_digest = 0;           // 0: no headers
     std::optional<std::uint64_t> original_digest = {};  // of a replay without its envelope
     bool is_from_kafka = false;

@@ -572,6 +572,31 @@ TEST(Consumer, negotiates_anew_after_a_lost_connection_and_hands_out_no_acked_me
     EXPECT_EQ(world.partition().settled, (std::set<std::uint64_t>{1}));
 }
 
+TEST(Consumer, that_repeats_no_acks_hands_out_every_copy_from_a_later_connection) {
+    ConsumerWorld world(2);
+    world.broker.script = [](wire::Op op, std::uint64_t number) {
+        return op == wire::Op::ACK && number == 1 ? Fault{Fault::Kind::DROP_BEFORE} : Fault{};
+    };
+    ASSERT_TRUE(world.run([&](Fiber& fiber) {
+        ConsumerOptions options = orders();
+        options.repeats_acks = false;
+        Consumer consumer(world.env(), world.link_options(), options);
+        consumer.start();
+        const Message first = consumer.next(fiber).value();
+        const Message second = consumer.next(fiber).value();
+        consumer.ack(first);
+        world.sleep(fiber, seconds(1));
+        consumer.ack(second);
+        EXPECT_EQ(consumer.stats().settled_again, 0u);
+        for (const char* value : {"0", "1"}) {
+            const Result<Message> copy = consumer.next(fiber, world.env().clock.now() + seconds(1));
+            EXPECT_EQ(copy.ok() ? copy->value : "nothing", value);
+        }
+        consumer.close(fiber);
+    }));
+    EXPECT_TRUE(world.partition().settled.empty());
+}
+
 TEST(Consumer, hands_out_a_rewound_message_although_the_earlier_one_is_acked_after_the_seek) {
     ConsumerWorld world(1);
     world.broker.script = [](wire::Op op, std::uint64_t number) {

@@ -1,6 +1,7 @@
 #include "core/batch/kafka_message.h"
 #include "core/batch/marker.h"
 #include "core/fiber/group.h"
+#include "core/wire/envelope.h"
 #include "tests/unit/read/read_world.h"
 
 namespace mortar::message_reader_test {
@@ -128,6 +129,12 @@ TEST_F(MessageReading, an_oversized_message_is_reported_between_its_neighbors) {
             ASSERT_TRUE(read.is(OVERSIZED_MESSAGE));
             EXPECT_TRUE(read.error().detail.ends_with("seek to sequence " + std::to_string(i + 1)));
         }
+        const Messages excerpt =
+            messages.read(*fiber, KEY, Sequence(3), Sequence(3), 1, {.takes_excerpts = true})
+                .value();
+        EXPECT_TRUE(wire::is_value_omitted(excerpt.records.at(0).value));
+        EXPECT_EQ(wire::decode_headers(properties_of(excerpt.records[0]).headers)->at(0).name,
+                  wire::UNDELIVERABLE_HEADER);
         read_one(messages, KEY, 4, LIMIT);
         read_one(messages, KEY, 5);
         EXPECT_EQ(messages.stats().decode_count, 1U);
@@ -267,7 +274,7 @@ TEST(Expansion, keeps_all_fields_of_a_kafka_message) {
     ByteVector buffer;
     kafka::BatchWriter rewriter(again, 0);
     for (std::uint32_t i = 0; expander.next(never).value(); ++i) {
-        const Record message = expander.read(never)->value_or(Record());
+        const Record message = expander.read(never)->record;
         EXPECT_EQ(message.producer_seq, ProducerSeq(10 + i));
         EXPECT_EQ(batch_mark_of(message),
                   (BatchMark{i, i == 1, i == 0, i == 1, i == 0 ? 70 : 60, 70}));
@@ -295,8 +302,7 @@ TEST(Expansion, gives_native_messages_the_extensions_of_their_batch) {
         EXPECT_EQ(latest_time_of(message), 99U);
         EXPECT_EQ(properties_of(message).timestamp_unix_ms, message.sequence.value > 1 ? 7U : 50U);
         ASSERT_TRUE(expander.next(never).value());
-        EXPECT_EQ(to_hex(expander.read(never)->value_or(Record()).extensions),
-                  to_hex(message.extensions));
+        EXPECT_EQ(to_hex(expander.read(never)->record.extensions), to_hex(message.extensions));
     }
     EXPECT_FALSE(expander.next(never).value());
 }

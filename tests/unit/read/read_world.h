@@ -5,6 +5,7 @@
 
 #include "core/base/varint.h"
 #include "core/batch/expansion.h"
+#include "core/batch/extensions.h"
 #include "core/read/time_search.h"
 #include "io-sim/node.h"
 #include "io-sim/stack_pool.h"
@@ -62,6 +63,8 @@ class ReadWorld : public ::testing::Test {
                       leader_epoch, kind, {}, value,
                       {},           span};
         ByteVector extensions;
+        if (is_importing && kind == RecordKind::KAFKA_BATCH)
+            append_extension(extensions, Extension::IMPORTED, {});
         std::uint64_t& latest = latest_event_times[leader_epoch];
         if (kind != RecordKind::GAP && latest > latest_event_time_of(record))
             append_latest_event_time(extensions, latest);
@@ -188,7 +191,8 @@ class ReadWorld : public ::testing::Test {
     Fiber* fiber = nullptr;
     LeaderEpoch leader_epoch{1};
     std::uint64_t now_unix_ms = 1000;
-    ProducerId transaction;  // if set, Kafka batches are part of its transaction
+    ProducerId transaction;     // if set, Kafka batches are part of its transaction
+    bool is_importing = false;  // Kafka batches are marked as a mirror's
     PartitionCompaction compaction;
     struct Times {
         std::int64_t event_unix_ms = 0;

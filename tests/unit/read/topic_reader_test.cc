@@ -1,4 +1,5 @@
 #include "core/fiber/group.h"
+#include "core/read/kafka_sample.h"
 #include "tests/unit/read/read_world.h"
 
 namespace mortar::topic_reader_test {
@@ -42,6 +43,72 @@ class TopicReading : public testing::ReadWorld {
         return MORTAR_TRY(reader.read(*fiber, request, sink)).at(0).sequence;
     }
 };
+
+TEST_F(TopicReading, only_imported_records_count_as_stored_at_their_own_time) {
+    run([&] {
+        is_importing = true;
+        append(RecordKind::GAP, 2, {});
+        add_kafka({{0, 100}, {1, 300}, {2, 200}}, 3);
+        leader_epoch = leader_epoch.next();
+        add_kafka({{0, 400}, {1, -1}, {2, INT64_MAX / 2}}, 3);
+        is_importing = false;
+        now_unix_ms = 2000;
+        add_kafka({{0, 500}}, 1);
+        add_native(1);
+        std::vector<std::uint64_t> times;
+        for (Sequence next(1); next <= last();) {
+            const Messages read = messages.read(*fiber, KEY, next, last(), 9999).value();
+            for (const Record& record : read.records)
+                times.push_back(properties_of(record).timestamp_unix_ms);
+            next = read.next;
+        }
+        EXPECT_EQ(times, (std::vector<std::uint64_t>{100, 300, 200, 400, 1000, 1000, 2000, 2000}));
+        EXPECT_EQ(locate(Origin::TIME, 100), Sequence(3));
+        EXPECT_EQ(locate(Origin::TIME, 150), Sequence(4));
+        EXPECT_EQ(locate(Origin::TIME, 301), Sequence(6));
+        purge_through(Sequence(8));
+        EXPECT_EQ(locate(Origin::TIME, 600), Sequence(9));
+        EXPECT_EQ(locate(Origin::RECORD_TIME, 500), Sequence(9));
+        EXPECT_EQ(locate(Origin::RECORD_TIME, 600), Sequence(10));
+        EXPECT_EQ(locate(Origin::RECORD_TIME, UINT64_MAX), Sequence(11));
+    });
+}
+
+TEST_F(TopicReading, a_time_after_all_imports_finds_the_first_message_of_this_cluster) {
+    run([&] {
+        is_importing = true;
+        add_kafka({{0, 100}}, 1);
+        EXPECT_EQ(locate(Origin::TIME, 101), Sequence(2));
+        is_importing = false;
+        add_kafka({{0, 50}}, 1);
+        EXPECT_EQ(locate(Origin::TIME, 101), Sequence(2));
+        EXPECT_EQ(locate(Origin::TIME, 1001), Sequence(3));
+    });
+}
+
+TEST_F(TopicReading, a_sample_finds_kafka_records_at_either_end_of_a_partition) {
+    run([&] {
+        const auto has_any = [&] {
+            return has_kafka_records(*fiber, reader, KEY.topic_id).value();
+        };
+        const auto add_many_native = [&] {
+            for (int i = 0; i < 20; ++i)
+                add_native(1000);
+        };
+        EXPECT_FALSE(has_any());
+        add_many_native();
+        EXPECT_FALSE(has_any());
+        const Sequence before = last();
+        add_kafka(dense(1), 1);
+        add_native(50);
+        EXPECT_TRUE(has_any());
+        add_many_native();
+        purge_through(before);
+        EXPECT_TRUE(has_any());
+        purge_through(before.next());
+        EXPECT_FALSE(has_any());
+    });
+}
 
 TEST_F(TopicReading, searches_are_exact_wherever_the_partition_starts) {
     run([&] {

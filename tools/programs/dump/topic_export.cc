@@ -127,8 +127,9 @@ class PartitionExport {
         BatchExpander expander(batch);
         while (MORTAR_TRY(expander.next(never))) {
             if (expander.sequence() <= hidden_) continue;
-            if (const std::optional<Record> message = MORTAR_TRY(expander.read(never))) {
-                print_message(*message);
+            const ExpandedMessage message = MORTAR_TRY(expander.read(never));
+            if (!message.is_oversized) {
+                print_message(message.record);
             } else {
                 report(
                     fmt::format("the Kafka record at sequence {} is too large for a native "

@@ -113,16 +113,12 @@ class Current(GapsCase):
         self.cluster.leader().kill()
         self.assertEqual({group: self.totals_without_lag(group) for group in expected}, expected)
 
-    def test_a_group_waits_at_an_oversized_record_and_says_why(self):
+    def test_every_client_passes_an_oversized_record_which_becomes_a_dead_letter(self):
         cli = restore_with_gaps(self.start(), {"t": [[Plain(), Kafka(1, (0,), "gzip", 17 << 20), Plain()], [Plain()]]}).cli
-        member = self.background("member", BIN / "mortarmq", "--addr", self.cluster.addresses, "consume", "t", "--group", "g", "--count", 3,
-                                 "--follow", *FORMAT)
-        self.wait_until(lambda: "native" in member.errors.read_text() and "message_undeliverable" in self.cluster.logs(), "the reason")
-        with mortarmq.Client(self.cluster.addresses) as client:
-            client.publish("t", "new", "b")  # a key of partition 1
-        self.assertEqual((member.finish(), sorted(member.lines())), (0, ["0 1 m1", "1 1 m1", "1 2 new"]))
-        cli("groups", "seek", "g", "--partition", 0, "--to", 3, "--yes")
-        self.assertEqual(self.run_client("cli", "t", "g", 1).stdout, "0 3 m3\n")
+        for client in CLIENTS:
+            self.assertEqual(by_partition(self.run_client(client, "t", client, 3).stdout), ["0 1 m1", "0 3 m3", "1 1 m1"])
+            self.assertEqual(self.totals_without_lag(client), {"acknowledged": 3, "dead_letters": 1})
+        self.assertEqual(cli("dlq", "list", "t").count("undeliverable"), len(CLIENTS))
 
 
 class Released(GapsCase):

@@ -6,12 +6,13 @@ import shutil
 import signal
 import sys
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "kafka"), str(HERE.parent / "lib"), str(HERE / "scenarios")]
 from declare_manage import ManageError
-from kafka_case import BIN, KafkaCase, main
+from kafka_case import BIN, KafkaCase, Program, main
 from proxy import Proxy
 from wire_version2 import Connection
 
@@ -99,6 +100,50 @@ class RestoredCluster(KafkaCase):
             proxy.heal()
             self.assertEqual(replay.finish(), 0)
         self.assertEqual(self.cluster.cli("consume", "t"), "new\nnew\n")
+
+    def replay_across(self, interruption: Callable[[Path], object]) -> Program:
+        """Replays one dead letter. The response to its ACK is lost, and then the interruption follows."""
+        archive = self.root / "backup.mmb"
+        self.start()
+        self.create("t")
+        self.cluster.cli("produce", "t", given="a\n")
+        self.cluster.cli("consume", "t", "--group", "g", "--count", 1, "--reject")
+        self.cluster.cli("groups", "seek", "t.dlq", "--topic", "t.dlq", "--to", "earliest", "--yes")
+        self.cluster.cli("backup", archive)
+        with contextlib.closing(Proxy(self.cluster.addresses)) as proxy:
+            is_cut = threading.Event()
+            proxy.cut_at_response(ACK, lambda: (proxy.outage(), is_cut.set()))
+            replay = self.background("replay", BIN / "mortarmq", "--addr", proxy.address, "--connect-timeout", 90, "dlq", "replay", "t")
+            self.wait_until(is_cut.is_set, "the cut")
+            interruption(archive)
+            proxy.heal()
+            replay.finish()
+        return replay
+
+    def reopen_letters(self) -> None:
+        self.wait_until(lambda: self.cluster.cli("groups", "list", "--topic", "t.dlq").endswith("empty\n"), "the end of the member")
+        self.cluster.cli("groups", "seek", "t.dlq", "--to", "earliest", "--yes")
+
+    def assert_replayed(self, replay: Program, code: int, values: str, open_count: int) -> None:
+        found = self.cluster.cli("consume", "t", "--format", "%v"), len(self.cluster.cli("dlq", "list", "t").splitlines())
+        self.assertEqual((replay.process.returncode, *found), (code, values, open_count), replay.errors.read_text())
+
+    def test_a_running_replay_publishes_again_what_a_restore_took_back(self) -> None:
+        replay = self.replay_across(self.restore)
+        self.assert_replayed(replay, 0, "aa", 0)
+        self.assertIn("as by a restore", replay.errors.read_text())
+
+    def test_a_running_replay_does_not_take_an_equal_message_for_its_own(self) -> None:
+        replay = self.replay_across(lambda archive: (self.restore(archive), self.cluster.cli("produce", "t", given="a\n")))
+        self.assert_replayed(replay, 0, "aaa", 0)
+
+    def test_a_running_replay_settles_what_the_topic_still_has_without_a_second_copy(self) -> None:
+        self.assert_replayed(self.replay_across(lambda _: self.reopen_letters()), 0, "aa", 0)
+
+    def test_a_running_replay_leaves_open_what_it_cannot_find(self) -> None:
+        replay = self.replay_across(lambda _: (self.reopen_letters(), self.cluster.cli("topics", "purge", "t", "--yes", "--drop-unsettled")))
+        self.assert_replayed(replay, 4, "", 1)
+        self.assertIn("not known whether the cluster still has", replay.errors.read_text())
 
     def test_clients_notice_that_their_id_belongs_to_another_topic(self):
         [node], copy = self.start().nodes, self.root / "copy"

@@ -71,7 +71,7 @@ class Records(ConfluentCase):
         # A native frame has 16 bits for the length of a long key.
         self.assertEqual(self.cluster.cli("consume", "t", code=4, says="seek to sequence 5"), "255\n256\n65535\n")
         self.assertEqual(self.cluster.cli("consume", "t", "--partition", 0, "--from", 5), "1\n")
-        self.assertEqual(self.cluster.cli("consume", "t", "--group", "native", "--count", 3), "255\n256\n65535\n")
+        self.assertEqual(self.cluster.cli("consume", "t", "--group", "native", "--count", 4), "255\n256\n65535\n1\n")
 
     def test_a_record_larger_than_the_fetch_limits_is_returned(self):
         values = [b"a", bytes(range(256)) * 3500, b"b"]

@@ -115,14 +115,15 @@ class Compaction(SparseCase):
         self.restart()
         self.assertEqual(self.settled_totals(), totals)
 
-    def test_a_group_goes_on_when_an_oversized_record_is_replaced(self):
-        self.produce(keyed("a", bytes(17 << 20)), codec="gzip")
+    def test_an_oversized_record_that_compaction_has_kept_becomes_a_dead_letter(self):
+        self.produce(keyed("a") + keyed("b", bytes(17 << 20)), codec="gzip")
         for key in "az":
             self.produce(keyed(key))
+        self.configure(EAGER)
+        self.wait_until(lambda: self.cluster.cli("consume", TOPIC, "--format", "%k", code=4) == "", "a pass")
         with self.client.consume(TOPIC, "g") as member:
-            self.wait_until(lambda: member.receive(0.05) or "message_undeliverable" in self.cluster.logs(), "the refusal")
-            self.configure(EAGER)
-            self.assertEqual(member.receive(PATIENCE_S).sequence, 2)
+            self.assertEqual(member.receive(PATIENCE_S).sequence, 3)
+        self.assertEqual(self.wait_until(lambda: self.cluster.cli("dlq", "list", TOPIC), "the dead letter").split()[2], "2")
 
     def test_fetches_keep_no_value_whose_tombstone_is_gone(self):
         for records in (keyed("a"), keyed("b"), keyed("b", None), keyed("z")):

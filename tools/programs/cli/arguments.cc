@@ -150,6 +150,18 @@ void add_count(cmdline::App& command, const std::string& name, std::uint64_t& co
     add_parsed(command, name, "N", take, description);
 }
 
+cmdline::Option* add_partition(cmdline::App& command, std::optional<PartitionIndex>& partition,
+                               const std::string& description) {
+    const auto take = [&partition](const std::string& text) -> Result<void> {
+        const std::uint64_t index = MORTAR_TRY(parse_whole_number(text));
+        if (index >= wire::POSITION_COUNT_MAX)
+            return make_error(ErrorCode::INVALID_ARGUMENT, "partitions are numbered 0 to 1023");
+        partition = PartitionIndex(static_cast<std::uint16_t>(index));
+        return {};
+    };
+    return add_parsed(command, "-p,--partition", "N", take, description);
+}
+
 cmdline::Option* add_position(cmdline::App& command, const std::string& name,
                               PositionOptions& position, const std::string& description) {
     const auto take_where = [&position](const std::string& text) -> Result<void> {
@@ -160,21 +172,19 @@ cmdline::Option* add_position(cmdline::App& command, const std::string& name,
         position.last_count = MORTAR_TRY(parse_whole_number(text));
         return {};
     };
-    const auto take_partition = [&position](const std::string& text) -> Result<void> {
-        const std::uint64_t index = MORTAR_TRY(parse_whole_number(text));
-        if (index >= wire::POSITION_COUNT_MAX)
-            return make_error(ErrorCode::INVALID_ARGUMENT, "partitions are numbered 0 to 1023");
-        position.partition = index;
-        return {};
-    };
-    cmdline::Option* where =
-        add_parsed(command, name, "POSITION", take_where,
-                   description +
-                       ": earliest, latest, a sequence, or a time such as 2h, yesterday, 14:30, "
-                       "'2026-03-01 14:30' or @UNIX_TIME");
+    cmdline::Option* where = add_parsed(
+        command, name, "POSITION", take_where,
+        description +
+            ": earliest, latest, a sequence, offset:N, or a time such as 2h, yesterday, 14:30, "
+            "'2026-03-01 14:30' or @UNIX_TIME");
     cmdline::Option* last =
         add_parsed(command, "--last", "N", take_last, "the last N messages of each partition");
-    add_parsed(command, "-p,--partition", "N", take_partition, "only this partition");
+    add_partition(command, position.partition, "only this partition");
+    command.add_flag("--offsets", position.uses_offsets,
+                     "take and print Kafka's offsets instead of sequences");
+    command.add_flag("--record-time", position.uses_record_time,
+                     "use the timestamps that Kafka producers gave their records, instead of the "
+                     "times at which they were stored");
     return last->excludes(where);
 }
 

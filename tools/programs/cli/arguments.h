@@ -53,7 +53,9 @@ void add_duration(cmdline::App& command, const std::string& name, Duration& valu
                   Duration max, const std::string& description);
 void add_count(cmdline::App& command, const std::string& name, std::uint64_t& count,
                const std::string& description);
-// `name`, --last and --partition. Returns --last.
+cmdline::Option* add_partition(cmdline::App& command, std::optional<PartitionIndex>& partition,
+                               const std::string& description);
+// `name`, --last, --partition, --offsets and --record-time. Returns --last.
 cmdline::Option* add_position(cmdline::App& command, const std::string& name,
                               PositionOptions& position, const std::string& description);
 

@@ -72,6 +72,9 @@ void add_dlq_replay(cmdline::App& dlq, Invocation& invocation) {
     DeadLetters& letters = bind_command(command, invocation, Access::DESTRUCTIVE, dlq_replay);
     add_letter_options(command, letters, "how long to wait for further dead letters (default: 2s)");
     add_count(command, "--limit", letters.limit, LIMIT_HELP);
+    command.add_flag(
+        "--same-partition", letters.keeps_partition,
+        "publish each message to the partition that it came from, instead of hashing its key");
     set_examples(command,
                  "  mortarmq dlq replay orders --limit 1     try one first\n"
                  "  mortarmq dlq replay orders\n"

@@ -30,6 +30,9 @@ void add_groups_describe(cmdline::App& groups, Invocation& invocation) {
     command.add_option("GROUP", describe.name, "group name")->required();
     command.add_flag("--partitions", describe.by_partition,
                      "print a row for each partition; the default on a terminal");
+    command.add_flag(
+        "--offsets", describe.uses_offsets,
+        "as --partitions, with offset and end_offset as in Kafka instead of next and last");
     command.add_flag("--kafka", describe.is_kafka, "show the Kafka group of that name");
     set_examples(command,
                  "  mortarmq groups describe billing\n"
@@ -57,7 +60,7 @@ void add_groups_seek(cmdline::App& groups, Invocation& invocation) {
         ->type_name("TOPIC");
     command.add_flag("--dry-run", seek.is_dry_run, "print the new positions and change nothing");
     command.add_flag("--kafka", seek.is_kafka,
-                     "move the Kafka group of that name; numbers are then offsets");
+                     "move the Kafka group of that name; implies --offsets and --record-time");
     add_yes(command, seek.yes);
     set_examples(command,
                  "  mortarmq groups seek billing --to yesterday --dry-run\n"
@@ -65,7 +68,7 @@ void add_groups_seek(cmdline::App& groups, Invocation& invocation) {
                  "  mortarmq groups seek audit --topic orders --to latest --yes\n"
                  "\nColumns: partition, old_next, next, lag. The group's counters and its list of "
                  "parked messages start\nagain. Moving a group needs storage format 2. With "
-                 "--kafka: partition, old_offset, offset, lag.\n");
+                 "--offsets: partition, old_offset, offset, lag.\n");
 }
 
 void add_groups_delete(cmdline::App& groups, Invocation& invocation) {

@@ -37,7 +37,8 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
         ->needs(csv);
     command
         .add_flag("--from-json", arguments.is_json,
-                  "read key, value and headers from each line, as `consume --json` writes them")
+                  "read key, value and headers from each line, as `consume --json` writes them; a "
+                  "null value is a tombstone")
         ->excludes(separator)
         ->excludes(whole_file)
         ->excludes(csv);
@@ -50,11 +51,27 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
     command.add_flag("--tombstone", arguments.makes_tombstones,
                      "publish a message with a key and an empty value as a tombstone, which "
                      "deletes that key from a compacted topic");
+    const auto take_partitioner = [&arguments](const std::string& name) -> Result<void> {
+        arguments.partitioner = MORTAR_TRY(parse_partitioner(name));
+        return {};
+    };
+    cmdline::Option* partition =
+        add_partition(command, arguments.partition, "publish every message to this partition");
+    add_parsed(command, "--partitioner", "NAME", take_partitioner,
+               std::string("hash keys as these clients do: ") + PARTITIONER_HELP +
+                   "; the default is native")
+        ->excludes(partition);
+    cmdline::Option* ack_log =
+        command
+            .add_option(
+                "--ack-log", arguments.ack_log,
+                "write `partition sequence line_number leader_epoch unix_ms` to this file for "
+                "each acknowledged line")
+            ->type_name("FILE");
     command
-        .add_option("--ack-log", arguments.ack_log,
-                    "write `partition sequence line_number leader_epoch unix_ms` to this file for "
-                    "each acknowledged line")
-        ->type_name("FILE");
+        .add_flag("--offsets", arguments.logs_offsets,
+                  "write Kafka's offsets to the ack log instead of sequences")
+        ->needs(ack_log);
     command
         .add_option("--outstanding", arguments.outstanding_max,
                     "maximum number of unacknowledged messages")
@@ -68,6 +85,7 @@ void add_produce(cmdline::App& app, Invocation& invocation) {
         "  mortarmq produce users --key-sep : users.txt   split each line at the first ':'\n"
         "  mortarmq produce users --csv --skip-header users.csv\n"
         "  echo alice: | mortarmq produce users --key-sep : --tombstone\n"
+        "  mortarmq produce users --key-sep : --partitioner java users.txt\n"
         "  mortarmq produce scans --whole-file -H type=image/png page.png\n"
         "  mortarmq consume orders --json | mortarmq produce copy --from-json\n"
         "  tail -F app.log | mortarmq produce logs --ack-log acked\n"

@@ -159,6 +159,9 @@ void add_topics_describe(cmdline::App& topics, Invocation& invocation) {
     cmdline::App& command = *topics.add_subcommand("describe", "show a topic and its partitions");
     TopicsDescribe& describe = bind_command(command, invocation, Access::QUERY, topics_describe);
     command.add_option("TOPIC", describe.name, "topic to describe")->required();
+    command.add_flag("--offsets", describe.uses_offsets,
+                     "print Kafka's offsets instead of sequences: start_offset and end_offset "
+                     "replace first and last");
     set_examples(command,
                  "  mortarmq topics describe orders\n"
                  "  mortarmq topics describe orders --json\n"

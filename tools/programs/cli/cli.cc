@@ -184,6 +184,7 @@ std::string about_topic(const std::string& topic) {
 std::string unreachable_text(const Session& session, const Error& error) {
     if (mentions_lost_leader(error.detail)) return error_text(error);
     if (error.detail.find("TLS: ") != std::string::npos) return error.detail;
+    if (!session.wrong_ports.empty()) return error.detail + session.wrong_ports;
     return fmt::format(
         "{}\nis the broker running? `mortarmqd --dev` starts one; --addr HOST:PORT "
         "names another (waited {}; --connect-timeout changes that)",

@@ -9,6 +9,7 @@
 
 #include "core/client/queries.h"
 #include "io-real/loop.h"
+#include "tools/programs/cli/partitioner.h"
 #include "tools/programs/cli/position.h"
 #include "tools/programs/cli/retention_options.h"
 
@@ -60,8 +61,9 @@ struct Session {
         bool is_admin = false;
     };
     Responder answered_by = {};
-    bool is_interrupted = false;  // see catch_interrupt
-    bool is_quiet = false;        // no notes on stderr about connections
+    bool is_interrupted = false;   // see catch_interrupt
+    bool is_quiet = false;         // no notes on stderr about connections
+    std::string wrong_ports = {};  // a line for each client address that is another kind of port
 
     client::LinkOptions link_options() const;
     MonoTime connect_deadline() const;
@@ -150,6 +152,7 @@ int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments);
 
 struct TopicsDescribe {
     std::string name;
+    bool uses_offsets = false;
 };
 int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& arguments);
 
@@ -163,6 +166,7 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments);
 struct GroupsDescribe {
     std::string name;
     bool by_partition = false;
+    bool uses_offsets = false;
     bool is_kafka = false;
 };
 int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments);
@@ -175,7 +179,7 @@ struct GroupsSeek {
     bool yes = false;
     bool is_kafka = false;
 };
-int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments);
+int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& given);
 
 struct GroupsDelete {
     std::string name;
@@ -219,7 +223,10 @@ struct Produce {
     bool is_raw = false;
     bool skips_empty = false;
     bool makes_tombstones = false;
+    std::optional<PartitionIndex> partition;
+    std::optional<Partitioner> partitioner;
     std::string ack_log;
+    bool logs_offsets = false;
     std::uint32_t outstanding_max = 1024;
     Duration timeout = seconds(120);
 };
@@ -244,10 +251,11 @@ int consume_without_group(Fiber& fiber, Session& session, const Consume& argumen
                           const Format& format, const client::StartPoint& start);
 
 struct DeadLetters {
-    std::string topic;        // where the messages died
-    std::string group;        // reads the letters; empty: `<topic>.dlq`
-    Duration timeout{};       // 0: not given
-    std::uint64_t limit = 0;  // list, replay; 0 = none
+    std::string topic;             // where the messages died
+    std::string group;             // reads the letters; empty: `<topic>.dlq`
+    Duration timeout{};            // 0: not given
+    std::uint64_t limit = 0;       // list, replay; 0 = none
+    bool keeps_partition = false;  // replay
     // show
     std::uint16_t partition = 0;
     std::uint64_t sequence = 0;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/client/route.h"
+#include "tools/programs/cli/port_probe.h"
 
 namespace mortar::cli {
 
@@ -38,6 +39,7 @@ void ConnectionNotes::stop(Fiber& fiber) {
 void ConnectionNotes::watch(Fiber& fiber) {
     while (!link_.fatal_error()) {
         look();
+        check_port(fiber);
         const MonoTime next = session_.env.clock.now() + LOOK_EVERY;
         if (!session_.env.scheduler.sleep_until(fiber, next).ok()) return;
     }
@@ -68,6 +70,24 @@ void ConnectionNotes::look() {
     seen_session_ = link_.session();
     seen_broker_ = link_.broker();
     last_up_ = now;
+}
+
+// Another kind of port closes the connection, answers with what is no frame, or waits for the rest of an HTTP request.
+void ConnectionNotes::check_port(Fiber& fiber) {
+    if (session_.is_quiet || link_.session() != 0) return;
+    const std::optional<Error>& error = link_.last_error();
+    const bool is_suspect = error ? error->code == ErrorCode::CONNECTION_CLOSED ||
+                                        error->code == ErrorCode::BAD_LENGTH ||
+                                        error->code == ErrorCode::TIMED_OUT
+                                  : session_.env.clock.now() - last_up_ >= QUIET_FOR;
+    if (!is_suspect) return;
+    const std::string address =
+        error ? error->detail.substr(0, error->detail.find(": ")) : link_.broker();
+    if (!checked_addresses_.insert(address).second) return;
+    const std::string explanation = explain_wrong_port(fiber, session_.env, address);
+    if (explanation.empty()) return;
+    complain(explanation);
+    session_.wrong_ports += "\n" + explanation;
 }
 
 // Followers then redirect to a leader that cannot be reached, which would look like an election.

@@ -216,7 +216,8 @@ class Consumption {
 
     void collect(client::Message message) {
         if (session_.options.json) {
-            text_.append(message_as_json(arguments_.topic, message));
+            text_.append(
+                message_as_json(arguments_.topic, message, arguments_.position.uses_offsets));
         } else {
             format_.append(text_, arguments_.topic, message);
         }
@@ -287,6 +288,10 @@ int consume(Fiber& fiber, Session& session, const Consume& arguments) {
         resolve_position(arguments.position, session.env.clock.wall_unix_ms());
     if (!start.ok()) return refuse("--from: " + start.error().detail);
     if (!arguments.group) return consume_without_group(fiber, session, arguments, *format, *start);
+    if (arguments.position.uses_record_time)
+        return refuse(
+            "a group does not receive the timestamps of Kafka producers: leave out --group or "
+            "--record-time");
     const bool is_latest = start->origin == wire::Origin::LATEST;
     if ((!is_latest && start->origin != wire::Origin::EARLIEST) || arguments.position.partition) {
         return refuse(

@@ -10,6 +10,13 @@ Result<Letter> decode_letter(client::Message message) {
     return Letter{std::move(message), std::move(envelope.hops), envelope.original.size()};
 }
 
+std::string_view Letter::reason(std::size_t hop_index) const {
+    // A replay passes the header on, so it explains only the first death.
+    const bool is_undeliverable = hop_index == 0 && !message.headers.empty() &&
+                                  message.headers.front().name == wire::UNDELIVERABLE_HEADER;
+    return is_undeliverable ? "undeliverable" : wire::death_reason_name(hops.at(hop_index).reason);
+}
+
 LetterNames::LetterNames(const DeadLetters& arguments) : source_topic(arguments.topic) {
     if (source_topic.ends_with(DLQ_SUFFIX))
         source_topic.resize(source_topic.size() - DLQ_SUFFIX.size());
@@ -34,6 +41,7 @@ void LetterMember::connect() {
     options.group = names_.group;
     options.credit_count = LETTER_WINDOW_COUNT;
     options.credit_bytes = window_bytes_;
+    options.repeats_acks = false;
     notes_.reset();
     consumer_ = std::make_unique<client::Consumer>(session_.env, session_.link_options(), options);
     notes_ = std::make_unique<ConnectionNotes>(session_, consumer_->link());

@@ -25,6 +25,8 @@ struct Letter {
     std::string_view original() const {
         return std::string_view(message.value).substr(message.value.size() - original_bytes);
     }
+    // failed, rejected or undeliverable.
+    std::string_view reason(std::size_t hop_index) const;
 };
 Result<Letter> decode_letter(client::Message message);
 

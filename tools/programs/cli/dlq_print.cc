@@ -26,7 +26,7 @@ std::string group_label(const LetterScan& scan, GroupId id) {
     return name.is_null() ? fmt::format("(id {})", id.value) : name.get<std::string>();
 }
 
-ordered_json death_json(const LetterScan& scan, const wire::Hop& hop) {
+ordered_json death_json(const LetterScan& scan, const wire::Hop& hop, std::string_view reason) {
     return {{"topic_id", hop.topic_id.value},
             {"partition", hop.partition.value},
             {"sequence", hop.sequence.value},
@@ -34,13 +34,14 @@ ordered_json death_json(const LetterScan& scan, const wire::Hop& hop) {
             {"failures", hop.failures},
             {"first_failure_unix_ms", hop.first_failure_unix_ms},
             {"last_failure_unix_ms", hop.last_failure_unix_ms},
-            {"reason", wire::death_reason_name(hop.reason)},
+            {"reason", reason},
             {"group", group_name(scan, hop.group_id)}};
 }
 
 // A dead letter without its value.
 struct LetterRow {
     wire::Hop death;  // the last one
+    std::string_view reason;
     std::size_t death_count = 0;
     std::size_t value_bytes = 0;
     std::string key;
@@ -55,7 +56,7 @@ void print_rows_for_person(const Session& session, const LetterScan& scan, const
                          {"source_sequence", row.death.sequence.value},
                          {"group", group_label(scan, row.death.group_id)},
                          {"failures", row.death.failures},
-                         {"reason", wire::death_reason_name(row.death.reason)},
+                         {"reason", row.reason},
                          {"last_failure", local_text(row.death.last_failure_unix_ms)},
                          {"deaths", row.death_count},
                          {"value_bytes", row.value_bytes},
@@ -76,7 +77,7 @@ void print_rows(const Session& session, const LetterScan& scan, const LetterRows
             ordered_json line = {{"partition", partition.value},
                                  {"sequence", sequence.value},
                                  {"deaths", row.death_count},
-                                 {"last_death", death_json(scan, row.death)},
+                                 {"last_death", death_json(scan, row.death, row.reason)},
                                  {"value_bytes", row.value_bytes}};
             put_bytes(line, "key", row.key);
             fmt::print("{}", json_line(line));
@@ -84,8 +85,8 @@ void print_rows(const Session& session, const LetterScan& scan, const LetterRows
         }
         fmt::print("{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\t{}\n", partition.value, sequence.value,
                    row.death.sequence.value, row.death.group_id.value, row.death.failures,
-                   wire::death_reason_name(row.death.reason), row.death.last_failure_unix_ms,
-                   row.death_count, row.value_bytes, escaped(row.key));
+                   row.reason, row.death.last_failure_unix_ms, row.death_count, row.value_bytes,
+                   escaped(row.key));
     }
 }
 
@@ -93,8 +94,8 @@ void print_letter_as_json(const LetterScan& scan, const Letter& letter) {
     ordered_json line = {{"partition", letter.message.partition.value},
                          {"sequence", letter.message.sequence.value},
                          {"deaths", ordered_json::array()}};
-    for (const wire::Hop& hop : letter.hops)
-        line["deaths"].push_back(death_json(scan, hop));
+    for (std::size_t i = 0; i < letter.hops.size(); ++i)
+        line["deaths"].push_back(death_json(scan, letter.hops[i], letter.reason(i)));
     put_bytes(line, "key", letter.message.key);
     put_bytes(line, "value", letter.original());
     line["timestamp_unix_ms"] = timestamp_json(letter.message.timestamp_unix_ms);
@@ -105,8 +106,9 @@ void print_letter_as_json(const LetterScan& scan, const Letter& letter) {
 
 void print_letter_for_person(const Session& session, const LetterScan& scan, const Letter& letter) {
     ordered_json deaths = ordered_json::array();
-    for (const wire::Hop& hop : letter.hops) {
-        ordered_json death = death_json(scan, hop);
+    for (std::size_t i = 0; i < letter.hops.size(); ++i) {
+        const wire::Hop& hop = letter.hops[i];
+        ordered_json death = death_json(scan, hop, letter.reason(i));
         death["group"] = group_label(scan, hop.group_id);
         death["first_failure"] = local_text(hop.first_failure_unix_ms);
         death["last_failure"] = local_text(hop.last_failure_unix_ms);
@@ -133,10 +135,11 @@ void print_letter_for_person(const Session& session, const LetterScan& scan, con
 void print_letter(const Session& session, const LetterScan& scan, const Letter& letter) {
     if (session.options.json) return print_letter_as_json(scan, letter);
     if (is_for_person(session.options)) return print_letter_for_person(session, scan, letter);
-    for (const wire::Hop& hop : letter.hops) {
+    for (std::size_t i = 0; i < letter.hops.size(); ++i) {
+        const wire::Hop& hop = letter.hops[i];
         fmt::print("death\t{}\t{}\t{}\t{}\t{}\t{}\t{}\n", hop.partition.value, hop.sequence.value,
-                   hop.group_id.value, hop.failures, wire::death_reason_name(hop.reason),
-                   hop.first_failure_unix_ms, hop.last_failure_unix_ms);
+                   hop.group_id.value, hop.failures, letter.reason(i), hop.first_failure_unix_ms,
+                   hop.last_failure_unix_ms);
     }
     fmt::print("key\t{}\nvalue\t{}\n", escaped(letter.message.key), escaped(letter.original()));
     for (const wire::Header& header : letter.message.headers)
@@ -150,9 +153,10 @@ int dlq_list(Fiber& fiber, Session& session, const DeadLetters& arguments) {
     LetterScan scan;
     scan.visit = [&](Letter letter) {
         client::Message& message = letter.message;
-        rows.insert_or_assign({message.partition, message.sequence},
-                              LetterRow{letter.hops.back(), letter.hops.size(),
-                                        letter.original_bytes, std::move(message.key)});
+        rows.insert_or_assign(
+            {message.partition, message.sequence},
+            LetterRow{letter.hops.back(), letter.reason(letter.hops.size() - 1), letter.hops.size(),
+                      letter.original_bytes, std::move(message.key)});
         return arguments.limit == 0 || rows.size() < arguments.limit;
     };
     const int exit_code = scan_open_letters(fiber, session, arguments, scan);
@@ -182,6 +186,10 @@ int dlq_show(Fiber& fiber, Session& session, const DeadLetters& arguments) {
             "one that was replayed is read again with a new --group, unless retention has removed "
             "it",
             LetterNames(arguments).source_topic, arguments.sequence, arguments.partition));
+        return EXIT_REFUSED;
+    }
+    if (arguments.value_only && wire::is_value_omitted(as_byte_span(found->original()))) {
+        complain(found->original());
         return EXIT_REFUSED;
     }
     if (arguments.value_only) {

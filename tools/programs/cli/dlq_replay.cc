@@ -1,13 +1,16 @@
 // `dlq replay`: publishes dead letters to their source topic again.
-// Invariant: a letter is acknowledged after its PUB was answered with OK, never before.
+// Invariant: a letter is acknowledged after its PUB was answered with OK, never before. A copy that comes on a later
+// connection is acknowledged only after the replay was found in the topic, or published again.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <map>
 #include <tuple>
 
 #include "core/client/producer.h"
 #include "tools/programs/cli/dlq_member.h"
+#include "tools/programs/cli/dlq_receipt.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -43,8 +46,9 @@ class Replay {
         reader_.stop(fiber);
         if (!is_up) return exit_code;
         print_published();
-        if (exit_code != EXIT_DONE || failed_count_ == 0) return exit_code;
-        return refused_ ? EXIT_REFUSED : EXIT_UNREACHABLE;
+        const bool has_doubts = report_doubts();
+        if (exit_code != EXIT_DONE || (failed_count_ == 0 && !has_doubts)) return exit_code;
+        return refused_ || has_doubts ? EXIT_REFUSED : EXIT_UNREACHABLE;
     }
 
   private:
@@ -55,8 +59,9 @@ class Replay {
         return {hop.group_id, hop.partition, hop.sequence, hop.last_failure_unix_ms};
     }
     struct Taken {
-        client::Message letter;  // its latest delivery, without key and value
+        client::Message letter;  // the delivery that was published, without key and value
         std::optional<client::Published> published;
+        bool is_in_doubt = false;  // it came again, and its replay could not be found
     };
 
     Result<void> replay_all(Fiber& fiber) {
@@ -77,21 +82,22 @@ class Replay {
 
     Result<void> take(Fiber& fiber, Letter letter) {
         const Death death = death_of(letter.hops.back());
+        const auto [at, is_new] = taken_.try_emplace(death);
+        Taken& taken = at->second;
+        if (!is_new && !MORTAR_TRY(needs_another_replay(fiber, taken, letter.message))) return {};
         client::Outgoing outgoing;
+        if (arguments_.keeps_partition) {
+            outgoing.partition = letter.hops.back().partition;
+        } else if (!letter.message.key.empty()) {
+            warn_about_native_hashing(fiber);
+        }
         outgoing.key = std::exchange(letter.message.key, {});
         outgoing.value = std::exchange(letter.message.value, {});
         outgoing.headers = std::exchange(letter.message.headers, {});
         outgoing.is_replay = true;
         outgoing.is_tombstone = letter.message.is_tombstone;
         outgoing.timestamp_unix_ms = letter.message.timestamp_unix_ms;
-        const auto [at, is_new] = taken_.try_emplace(death);
-        Taken& taken = at->second;
         taken.letter = std::move(letter.message);
-        if (!is_new) {
-            // It came again after a reconnect, while it was published or after.
-            if (taken.published) reader_.consumer().ack(taken.letter);
-            return {};
-        }
         Result<void> accepted =
             producer_.send_async(fiber, names_.source_topic, std::move(outgoing),
                                  [this, &taken](Result<client::Published> published) {
@@ -100,6 +106,55 @@ class Replay {
         if (!accepted.is(ErrorCode::INVALID_ARGUMENT)) return accepted;
         on_answer(taken, accepted.error());  // this letter alone
         return {};
+    }
+
+    // For a letter that came again, while it was published or after. It acknowledges the copy if that is safe.
+    Result<bool> needs_another_replay(Fiber& fiber, Taken& taken, const client::Message& copy) {
+        if (!taken.published) MORTAR_TRY(producer_.flush(fiber));
+        if (!taken.published) return false;  // its failure has been reported
+        // On the link that will carry the ACK, so that both reach the same cluster.
+        const ReplayFate fate =
+            copy.session == taken.letter.session
+                ? ReplayFate::STORED
+                : MORTAR_TRY(find_replay(fiber, session_.query(reader_.consumer().link()),
+                                         names_.source_topic, *taken.published));
+        taken.is_in_doubt = fate == ReplayFate::UNKNOWN;
+        if (fate == ReplayFate::STORED) reader_.consumer().ack(copy);
+        if (fate != ReplayFate::LOST) return false;
+        if (!std::exchange(has_seen_loss_, true))
+            complain(
+                "the cluster has lost replayed messages, as by a restore; their dead letters are "
+                "replayed again");
+        taken.published.reset();
+        return true;
+    }
+
+    void warn_about_native_hashing(Fiber& fiber) {
+        if (std::exchange(has_examined_topic_, true)) return;
+        client::Link& link = reader_.consumer().link();
+        const auto topic = client::lookup_topic(fiber, session_.env, link, names_.source_topic,
+                                                session_.connect_deadline());
+        if (!topic.ok() || topic->partition_count == 1 ||
+            !has_kafka_records(fiber, session_, link, names_.source_topic))
+            return;
+        complain(
+            fmt::format("warning: {} has Kafka records, but keys are hashed as by native clients, "
+                        "so a replay can "
+                        "miss the partition of its key; --same-partition keeps it there",
+                        names_.source_topic));
+    }
+
+    // False if there are none.
+    bool report_doubts() const {
+        const auto count = static_cast<std::uint64_t>(std::ranges::count_if(
+            taken_, [](const auto& each) { return each.second.is_in_doubt; }));
+        if (count == 0) return false;
+        complain(
+            fmt::format("{} came again after a reconnect, and it is not known whether the cluster "
+                        "still has what was published; "
+                        "such letters stay open, so replay them again if the cluster was restored",
+                        counted(count, "dead letter")));
+        return true;
     }
 
     void on_answer(Taken& taken, Result<client::Published> published) {
@@ -159,6 +214,8 @@ class Replay {
     std::uint64_t died_again_count_ = 0;
     std::uint64_t failed_count_ = 0;
     bool refused_ = false;
+    bool has_seen_loss_ = false;
+    bool has_examined_topic_ = false;
 };
 
 }  // namespace

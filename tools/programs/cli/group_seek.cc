@@ -14,19 +14,26 @@ namespace {
 using nlohmann::ordered_json;
 
 // before has no partitions if the group is new.
-void print_moves(const Session& session, const wire::GroupDescription& before,
+void print_moves(const Session& session, const PositionOptions& options,
+                 const wire::GroupDescription& before,
                  const std::vector<wire::Location>& locations) {
+    const char* old_column = options.uses_offsets ? "old_offset" : "old_next";
+    const char* new_column = options.uses_offsets ? "offset" : "next";
+    const std::uint64_t shift = options.uses_offsets ? 1 : 0;
     ordered_json rows = ordered_json::array();
     for (const auto& [position, last_seq] : locations) {
         const std::size_t index = position.partition.value;
         const bool existed = index < before.partitions.size();
-        rows.push_back({{"partition", index},
-                        {"old_next", existed ? ordered_json(before.partitions[index].next_seq.value)
-                                             : ordered_json()},
-                        {"next", position.sequence.value},
-                        {"lag", last_seq.value + 1 - position.sequence.value}});
+        rows.push_back(
+            {{"partition", index},
+             {old_column, existed ? ordered_json(before.partitions[index].next_seq.value - shift)
+                                  : ordered_json()},
+             {new_column, position.sequence.value - shift},
+             {"lag", last_seq.value + 1 - position.sequence.value}});
     }
-    print_table(session.options, {"partition", "old_next", "next", "lag"}, rows);
+    print_table(session.options, {"partition", old_column, new_column, "lag"}, rows);
+    if (options.takes_offset() && !options.uses_offsets)
+        complain("old_next and next are sequences; --offsets prints offsets instead");
 }
 
 void warn_if_skipped_stay(Fiber& fiber, Session& session, client::Link& link,
@@ -68,10 +75,12 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
         complain(fmt::format("{} reads {}, not {}", arguments.name, before.topic, arguments.topic));
         return EXIT_REFUSED;
     }
+    const PositionOptions& position = arguments.position;
+    warn_about_native_position(fiber, session, link, before.topic, position, start);
     if (arguments.is_dry_run) {
         const auto located = client::locate(fiber, session.query(link), before.topic, start);
-        if (!located.ok()) return report_position(located.error(), before.topic, start);
-        print_moves(session, before, *located);
+        if (!located.ok()) return report_position(located.error(), before.topic, position, start);
+        print_moves(session, position, before, *located);
         if (before.member_count > 0)
             complain("the group has members, so this move would be refused");
         print_stderr("dry run: nothing was changed\n");
@@ -89,19 +98,22 @@ int seek_on(Fiber& fiber, Session& session, client::Link& link, const GroupsSeek
         complain(sought.error().to_string());  // the usual advice is for `consume`
         return EXIT_REFUSED;
     }
-    if (!sought.ok()) return report_position(sought.error(), before.topic, start);
-    print_moves(session, before, sought->locations);
+    if (!sought.ok()) return report_position(sought.error(), before.topic, position, start);
+    print_moves(session, position, before, sought->locations);
     warn_if_skipped_stay(fiber, session, link, before, sought->locations);
     return EXIT_DONE;
 }
 
 }  // namespace
 
-int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& arguments) {
+int groups_seek(Fiber& fiber, Session& session, const GroupsSeek& given) {
+    GroupsSeek arguments = given;
+    if (arguments.is_kafka)
+        arguments.position.uses_offsets = arguments.position.uses_record_time = true;
     if (!arguments.position.where && !arguments.position.last_count)
         return refuse("give --to POSITION or --last N");
     const Result<client::StartPoint> start =
-        resolve_position(arguments.position, session.env.clock.wall_unix_ms(), arguments.is_kafka);
+        resolve_position(arguments.position, session.env.clock.wall_unix_ms());
     if (!start.ok()) return refuse("--to: " + start.error().detail);
     if (!arguments.is_dry_run) {
         const int confirmed = confirm_deletion(

@@ -53,7 +53,10 @@ ordered_json group_row(const ordered_json& group) {
             {"members", group.value("member_count", group.at("members").size())}};
 }
 
-void print_cursors(const Session& session, const ordered_json& group) {
+void print_cursors(const Session& session, const ordered_json& group, bool uses_offsets) {
+    // The last sequence is also the offset after the last record.
+    const char* next_column = uses_offsets ? "offset" : "next";
+    const char* last_column = uses_offsets ? "end_offset" : "last";
     ordered_json rows = ordered_json::array();
     for (const ordered_json& partition : group.at("partition_list")) {
         const auto floor = partition.at("ack_floor").get<std::uint64_t>();
@@ -62,13 +65,14 @@ void print_cursors(const Session& session, const ordered_json& group) {
         if (last.is_null() && !lag.is_null()) last = floor + lag.get<std::uint64_t>();
         const ordered_json& owner = partition.at("owner");
         rows.push_back({{"partition", partition.at("partition")},
-                        {"next", floor + 1},
-                        {"last", last},
+                        {next_column, uses_offsets ? floor : floor + 1},
+                        {last_column, last},
                         {"lag", lag},
                         {"in_flight", partition.at("in_flight")},
                         {"member", owner == 0 ? ordered_json() : owner}});
     }
-    print_table(session.options, {"partition", "next", "last", "lag", "in_flight", "member"}, rows);
+    print_table(session.options,
+                {"partition", next_column, last_column, "lag", "in_flight", "member"}, rows);
 }
 
 void print_members(const Session& session, const ordered_json& group) {
@@ -126,7 +130,7 @@ int groups_list(Fiber& fiber, Session& session, const GroupsList& arguments) {
 int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& arguments) {
     if (arguments.is_kafka) return kafka_groups_describe(fiber, session, arguments);
     const bool is_terminal = is_for_person(session.options);
-    const bool by_partition = arguments.by_partition || is_terminal;
+    const bool by_partition = arguments.by_partition || arguments.uses_offsets || is_terminal;
     const AdminPage page = fetch_group(fiber, session, arguments.name, by_partition);
     const auto* refusal = std::get_if<AdminRefusal>(&page);
     const bool may_mean_kafka =
@@ -149,7 +153,11 @@ int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& argume
                     group_row(group));
         fmt::print("\n");
     }
-    (by_partition ? print_cursors : print_members)(session, group);
+    if (by_partition) {
+        print_cursors(session, group, arguments.uses_offsets);
+    } else {
+        print_members(session, group);
+    }
     return EXIT_DONE;
 }
 

@@ -72,12 +72,8 @@ int kafka_groups_seek(Fiber& fiber, Session& session, client::Link& link,
     if (!found.ok()) return report(found.error(), about_topic(*name));
     client::BoundTopic topic{*name, found->topic_id, &link, link.session()};
     const auto locations = client::locate(fiber, session.query(link), *name, start);
-    if (locations.is(ErrorCode::OUT_OF_RANGE)) {
-        complain(fmt::format("a partition of {} does not have that offset; --partition selects one",
-                             *name));
-        return EXIT_REFUSED;
-    }
-    if (!locations.ok()) return report(locations.error(), about_topic(*name));
+    if (!locations.ok())
+        return report_position(locations.error(), *name, arguments.position, start);
     if (arguments.is_dry_run) {
         if (group->at("members") != 0)
             complain("the group has members, so this move would be refused");

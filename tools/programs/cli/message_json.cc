@@ -19,10 +19,17 @@ using nlohmann::ordered_json;
 // The second row is printed by `consume` and `dlq show`, and does not affect publishing.
 constexpr auto MESSAGE_MEMBERS = std::to_array<std::string_view>(
     {"key", "key_hex", "value", "value_hex", "headers", "kafka", "tombstone",  //
-     "topic", "partition", "sequence", "attempt", "timestamp_unix_ms", "deaths"});
+     "topic", "partition", "sequence", "offset", "attempt", "timestamp_unix_ms", "deaths"});
 
 Error bad_message(std::string why) {
     return make_error(ErrorCode::INVALID_ARGUMENT, std::move(why));
+}
+
+bool has_null_value(const ordered_json& object) {
+    const auto is_null = [&object](const char* name) {
+        return !object.contains(name) || object.at(name).is_null();
+    };
+    return is_null("value") && is_null("value_hex");
 }
 
 Result<std::vector<wire::Header>> headers_member(const ordered_json& message) {
@@ -118,13 +125,15 @@ Result<std::string> bytes_member(const ordered_json& object, const std::string& 
     return bytes;
 }
 
-std::string message_as_json(const std::string& topic, const client::Message& message) {
-    ordered_json line = {{"topic", topic},
-                         {"partition", message.partition.value},
-                         {"sequence", message.sequence.value},
-                         {"attempt", nullptr},
-                         {"key", nullptr},
-                         {"value", nullptr}};
+std::string message_as_json(const std::string& topic, const client::Message& message,
+                            bool uses_offset) {
+    ordered_json line = {
+        {"topic", topic},
+        {"partition", message.partition.value},
+        {uses_offset ? "offset" : "sequence", message.sequence.value - (uses_offset ? 1 : 0)},
+        {"attempt", nullptr},
+        {"key", nullptr},
+        {"value", nullptr}};
     if (message.attempt != 0) line["attempt"] = message.attempt;
     put_bytes(line, "key", message.key);
     put_bytes(line, "value", message.value);
@@ -149,7 +158,7 @@ ordered_json timestamp_json(std::uint64_t unix_ms) {
     return unix_ms == 0 ? ordered_json() : ordered_json(unix_ms);
 }
 
-Result<client::Outgoing> message_from_json(std::string_view line) {
+Result<JsonMessage> message_from_json(std::string_view line) {
     // Copying JSON is recursive, and a fiber's stack is small. No valid message is this deep.
     constexpr int DEPTH_MAX = 4;
     const auto is_shallow = [](int depth, ordered_json::parse_event_t, ordered_json&) {
@@ -180,16 +189,21 @@ Result<client::Outgoing> message_from_json(std::string_view line) {
         return bad_message(R"("tombstone" is not true or false)");
     if (tombstone != true && !json.contains("value") && !json.contains("value_hex"))
         return bad_message(R"("value" is missing)");
-    client::Outgoing message;
+    JsonMessage result;
+    client::Outgoing& message = result.message;
     message.key = MORTAR_TRY(bytes_member(json, "key"));
     message.value = MORTAR_TRY(bytes_member(json, "value"));
     if (is_json_value && (!json.contains("value_hex") || json.at("value_hex").is_null()))
         message.value = compact_json(value);
     message.headers = MORTAR_TRY(headers_member(json));
-    message.is_tombstone = tombstone == true;
+    result.has_implied_tombstone = tombstone.is_null() && !is_json_value && has_null_value(json);
+    result.has_null_header =
+        json.contains("headers") && json.at("headers").is_array() &&
+        std::any_of(json.at("headers").begin(), json.at("headers").end(), has_null_value);
+    message.is_tombstone = tombstone == true || result.has_implied_tombstone;
     if (json.contains("kafka") && !json.at("kafka").is_null())
         message.kafka_fields = MORTAR_TRY(kafka_fields_from_json(json.at("kafka")));
-    return message;
+    return result;
 }
 
 }  // namespace mortar::cli

@@ -13,8 +13,9 @@
 
 namespace mortar::cli {
 
-// An attempt of 0, for a message that was read without a group, is null.
-std::string message_as_json(const std::string& topic, const client::Message& message);
+// An attempt of 0, for a message that was read without a group, is null. uses_offset: "offset" replaces "sequence".
+std::string message_as_json(const std::string& topic, const client::Message& message,
+                            bool uses_offset = false);
 nlohmann::ordered_json headers_json(const std::vector<wire::Header>& headers);
 // Null for 0, which is what a 0.1.0 broker gives.
 nlohmann::ordered_json timestamp_json(std::uint64_t unix_ms);
@@ -22,7 +23,12 @@ nlohmann::ordered_json timestamp_json(std::uint64_t unix_ms);
 // Empty if the member is absent or null.
 Result<std::string> bytes_member(const nlohmann::ordered_json& object, const std::string& name);
 
+struct JsonMessage {
+    client::Outgoing message;
+    bool has_implied_tombstone = false;  // by a null value alone
+    bool has_null_header = false;        // which is published as an empty one
+};
 // A "value" that is neither a string nor null becomes its JSON text.
-Result<client::Outgoing> message_from_json(std::string_view line);
+Result<JsonMessage> message_from_json(std::string_view line);
 
 }  // namespace mortar::cli

@@ -91,7 +91,10 @@ Result<std::optional<client::Outgoing>> MessageMaker::make(std::string line, std
     std::optional<client::Outgoing> message;
     if (arguments_->is_json) {
         if (trim_blanks(line).empty()) return message;
-        message = MORTAR_TRY(message_from_json(line));
+        JsonMessage parsed = MORTAR_TRY(message_from_json(line));
+        if (parsed.has_implied_tombstone) null_value_.add(number);
+        if (parsed.has_null_header) null_header_.add(number);
+        message = std::move(parsed.message);
     } else if (arguments_->is_csv) {
         if (line.empty()) return message;
         message = split_row(line, number);
@@ -176,6 +179,10 @@ void MessageMaker::print_notes() const {
                "the value is all that follows the first cell, as written");
     print_note(late_quote_, "has a space before a quoted cell", "have a space before a quoted cell",
                "the space and the quotes were published too");
+    print_note(null_value_, "has a null value", "have a null value",
+               R"(that is a tombstone, and "value":"" is an empty value)");
+    print_note(null_header_, "has a header with a null value", "have a header with a null value",
+               "it was published as an empty one");
     print_note(not_utf8_, "is not UTF-8", "are not UTF-8",
                "the bytes were published unchanged, so save the file as UTF-8 if it is text");
 }

@@ -55,6 +55,8 @@ class MessageMaker {
     Tally wide_;
     Tally late_quote_;
     Tally not_utf8_;
+    Tally null_value_;
+    Tally null_header_;
 };
 
 }  // namespace mortar::cli

@@ -62,4 +62,14 @@ int with_link_until_signal(Fiber& fiber, Session& session,
     return exit_code;
 }
 
+bool has_kafka_records(Fiber& fiber, const Session& session, client::Link& link,
+                       const std::string& topic) {
+    constexpr Duration ADVICE_PATIENCE = seconds(3);
+    if (link.wire_version() == wire::WIRE_VERSION) return false;
+    const client::QueryContext context{session.env, link,
+                                       session.env.clock.now() + ADVICE_PATIENCE};
+    const auto described = client::describe_topic(fiber, context, topic, true);
+    return described.ok() && described->has_kafka_records;
+}
+
 }  // namespace mortar::cli

@@ -1,5 +1,5 @@
 // metadata: what the commands that create and delete topics and groups share.
-// Suspends: with_link, with_link_until_signal.
+// Suspends: all that take Fiber&.
 #pragma once
 
 #include <functional>
@@ -21,5 +21,9 @@ int with_link(Fiber& fiber, Session& session, const std::function<int(client::Li
 // The same in a fiber that Ctrl-C cancels, which gives EXIT_INTERRUPTED.
 int with_link_until_signal(Fiber& fiber, Session& session,
                            const std::function<int(Fiber&, client::Link&)>& body);
+
+// For advice, which no command should fail or wait for: false if the broker does not tell soon.
+bool has_kafka_records(Fiber& fiber, const Session& session, client::Link& link,
+                       const std::string& topic);
 
 }  // namespace mortar::cli

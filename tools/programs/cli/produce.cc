@@ -14,6 +14,7 @@
 #include "tools/programs/cli/connection_notes.h"
 #include "tools/programs/cli/line_reader.h"
 #include "tools/programs/cli/message_maker.h"
+#include "tools/programs/cli/placement.h"
 #include "tools/programs/cli/text.h"
 
 namespace mortar::cli {
@@ -31,6 +32,7 @@ class Production {
           maker_(std::move(maker)),
           producer_(session.env, session.link_options(), producer_options(arguments)),
           notes_(session, producer_.link()),
+          placement_(session, producer_.link(), arguments),
           reader_(session.loop,
                   arguments.files.empty() ? std::vector<std::string>{"-"} : arguments.files,
                   maker_.reader_mode(), maker_.line_bytes_max(), maker_.csv_options()) {}
@@ -115,6 +117,7 @@ class Production {
         std::optional<client::Outgoing> message =
             MORTAR_TRY(maker_.make(std::move(line), line_number_));
         if (!message) return {};
+        message->partition = MORTAR_TRY(placement_.choose(fiber, *message));
         // A copy to an older cluster goes on with a warning, but --tombstone fails there.
         const bool copies_tombstone = message->is_tombstone && !arguments_.makes_tombstones;
         if ((copies_tombstone || !message->kafka_fields.empty()) &&
@@ -162,8 +165,8 @@ class Production {
         latencies_.add(static_cast<std::uint64_t>((session_.env.clock.now() - began).ns));
         if (ack_log_ == nullptr) return;
         fmt::print(ack_log_, "{}\t{}\t{}\t{}\t{}\n", result->partition.value,
-                   result->sequence.value, number, result->leader_epoch.value,
-                   session_.env.clock.wall_unix_ms());
+                   result->sequence.value - (arguments_.logs_offsets ? 1 : 0), number,
+                   result->leader_epoch.value, session_.env.clock.wall_unix_ms());
         // Whoever follows the log wants to see an acknowledged line when it is one.
         if (std::fflush(ack_log_) != 0) is_ack_log_lost_ = true;
     }
@@ -219,6 +222,7 @@ class Production {
     MessageMaker maker_;
     client::Producer producer_;
     ConnectionNotes notes_;
+    Placement placement_;
     LineReader reader_;
     std::FILE* ack_log_ = nullptr;
     MonoTime began_;

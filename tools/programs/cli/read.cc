@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstring>
 
+#include "core/base/kafka_fields.h"
 #include "core/fiber/deadline.h"
 #include "core/kafka/protocol/topic_names.h"
 #include "tools/programs/cli/format.h"
@@ -17,6 +18,13 @@
 
 namespace mortar::cli {
 namespace {
+
+// A record without a timestamp gets 0, which stands for an unknown time.
+void use_record_time(client::Message& message) {
+    if (const std::optional<KafkaFields> fields = KafkaFields::decode(message.kafka_fields))
+        message.timestamp_unix_ms =
+            static_cast<std::uint64_t>(std::max<std::int64_t>(fields->timestamp_unix_ms, 0));
+}
 
 class Reading {
   public:
@@ -42,9 +50,12 @@ class Reading {
   private:
     int print_all(Fiber& fiber, client::Link& link) {
         mention_kafka_topic(fiber, link);
+        const PositionOptions& position = arguments_.position;
+        warn_about_native_position(fiber, session_, link, arguments_.topic, position, start_);
         Result<client::Reader> reader =
             client::Reader::open(fiber, session_.query(link), arguments_.topic, start_, follows_);
-        if (!reader.ok()) return report_position(reader.error(), arguments_.topic, start_);
+        if (!reader.ok())
+            return report_position(reader.error(), arguments_.topic, position, start_);
         reader->ask_for_kafka_fields();
         const Clock& clock = session_.env.clock;
         MonoTime give_up = idle_deadline();
@@ -79,8 +90,10 @@ class Reading {
         std::string text;
         for (client::Message& message : messages) {
             message.attempt = 0;
+            if (arguments_.position.uses_record_time) use_record_time(message);
             if (session_.options.json) {
-                text += message_as_json(arguments_.topic, message);
+                text +=
+                    message_as_json(arguments_.topic, message, arguments_.position.uses_offsets);
             } else {
                 format_.append(text, arguments_.topic, message);
             }

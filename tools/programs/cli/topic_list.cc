@@ -105,20 +105,21 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
 }
 
 // A 0.1.0 broker removes nothing, and reports neither first_seq nor size_bytes.
-ordered_json partition_row(const ordered_json& partition) {
+ordered_json partition_row(const ordered_json& partition, bool uses_offsets) {
     const auto first = partition.value("first_seq", std::uint64_t{1});
     const ordered_json& last = partition.at("commit_seq");
     ordered_json count;
     if (!last.is_null()) count = std::max(last.get<std::uint64_t>() + 1, first) - first;
     ordered_json row = {{"partition", partition.at("partition")},
-                        {"first", first},
-                        {"last", last},
+                        {uses_offsets ? "start_offset" : "first", uses_offsets ? first - 1 : first},
+                        {uses_offsets ? "end_offset" : "last", last},
                         {"messages", count},
                         {"size_bytes", field_or_null(partition, "size_bytes")},
                         {"state", partition.at("state")}};
     for (const char* name : {"compaction", "transaction"}) {
         if (partition.contains(name)) row[name] = partition.at(name);
     }
+    if (uses_offsets) turn_progress_into_offsets(row);
     return row;
 }
 
@@ -133,7 +134,7 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
     std::uint64_t total = 0;
     bool is_total_known = true;
     for (const ordered_json& partition : topic.at("partition_list")) {
-        rows.push_back(partition_row(partition));
+        rows.push_back(partition_row(partition, arguments.uses_offsets));
         const ordered_json& count = rows.back().at("messages");
         is_total_known = is_total_known && !count.is_null();
         if (is_total_known) total += count.get<std::uint64_t>();
@@ -155,10 +156,11 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
         for (ordered_json& row : rows)
             row["size"] = size_column(row.at("size_bytes"));
     }
-    print_table(
-        session.options,
-        {"partition", "first", "last", "messages", is_terminal ? "size" : "size_bytes", "state"},
-        rows);
+    print_table(session.options,
+                {"partition", arguments.uses_offsets ? "start_offset" : "first",
+                 arguments.uses_offsets ? "end_offset" : "last", "messages",
+                 is_terminal ? "size" : "size_bytes", "state"},
+                rows);
     for (const auto& setting : settings.items())
         print_stderr("setting {}={}\n", as_column(setting.key()), as_column(setting.value()));
     for (const ordered_json& row : rows)

@@ -13,13 +13,20 @@ using nlohmann::ordered_json;
 
 std::string compaction_text(const ordered_json& compaction) {
     const auto field = [&](const char* name) { return as_column(field_or_null(compaction, name)); };
-    std::string text = field_or_null(compaction, "compacted_through") == 0
-                           ? "not compacted yet"
-                           : "compacted through sequence " + field("compacted_through");
+    const bool has_offsets = compaction.contains("end_offset");
+    const char* end = has_offsets ? "end_offset" : "compacted_through";
+    std::string text =
+        field_or_null(compaction, end) == 0
+            ? "not compacted yet"
+            : (has_offsets ? "compacted before offset " : "compacted through sequence ") +
+                  field(end);
     text += ", backlog " + as_column(size_column(field_or_null(compaction, "backlog_bytes")));
     if (compaction.contains("pass_end"))
         text += fmt::format("; a pass is at sequence {} of {}", field("pass_position"),
                             field("pass_end"));
+    if (compaction.contains("pass_end_offset"))
+        text += fmt::format("; a pass is at offset {} of {}", field("pass_offset"),
+                            field("pass_end_offset"));
     if (compaction.contains("error")) text += "; delayed: " + field("error");
     return text;
 }
@@ -28,8 +35,11 @@ std::string transaction_text(const ordered_json& transaction) {
     const auto field = [&](const char* name) {
         return as_column(field_or_null(transaction, name));
     };
+    const std::string position = transaction.contains("first_offset")
+                                     ? "offset " + field("first_offset")
+                                     : "sequence " + field("first_seq");
     const std::string text =
-        fmt::format("consumers wait at sequence {} for {} (producer {})", field("first_seq"),
+        fmt::format("consumers wait at {} for {} (producer {})", position,
                     transaction.contains("id") ? "transaction " + field("id") : "a transaction",
                     field("producer_id"));
     return text + (transaction.contains("age_ms")
@@ -47,6 +57,22 @@ ordered_json progress_json(const PartitionProgress& progress) {
     progress.write_json(writer);
     writer.end_object();
     return ordered_json::parse(text);
+}
+
+void turn_progress_into_offsets(ordered_json& partition) {
+    // The last sequence of a range is also the offset after it.
+    const auto replace = [&](const char* part, const char* sequence, const char* offset,
+                             std::uint64_t shift) {
+        if (!partition.contains(part) || !partition[part].contains(sequence)) return;
+        ordered_json& object = partition[part];
+        const std::uint64_t number = object[sequence].get<std::uint64_t>() - shift;
+        object.erase(sequence);
+        object[offset] = number;
+    };
+    replace("compaction", "compacted_through", "end_offset", 0);
+    replace("compaction", "pass_position", "pass_offset", 0);
+    replace("compaction", "pass_end", "pass_end_offset", 0);
+    replace("transaction", "first_seq", "first_offset", 1);
 }
 
 void explain_progress(const ordered_json& partition) {

@@ -1,0 +1,38 @@
+#include "tools/programs/cli/dlq_receipt.h"
+
+namespace mortar::cli {
+namespace {
+
+Result<std::vector<client::Message>> read_at(Fiber& fiber, const client::QueryContext& context,
+                                             const std::string& topic,
+                                             const client::Published& receipt) {
+    client::Reader reader = MORTAR_TRY(client::Reader::open(
+        fiber, context, topic, {wire::Origin::SEQUENCE, receipt.sequence.value, receipt.partition},
+        false));
+    return reader.read(fiber, context, Duration{}, 1);
+}
+
+}  // namespace
+
+Result<ReplayFate> find_replay(Fiber& fiber, const client::QueryContext& context,
+                               const std::string& topic, const client::Published& receipt) {
+    // Release 0.1.0 can neither read without a group nor run on restored data.
+    if (context.link.wire_version() == wire::WIRE_VERSION) return ReplayFate::STORED;
+    const Result<std::vector<client::Message>> read = read_at(fiber, context, topic, receipt);
+    if (!read.ok() && is_local(read.error().code)) return read.error();
+    if (read.ok() && !read->empty() && read->front().sequence == receipt.sequence) {
+        const client::Message& found = read->front();
+        const bool is_same =
+            found.producer_id == receipt.producer_id && found.producer_seq == receipt.producer_seq;
+        return is_same ? ReplayFate::STORED : ReplayFate::LOST;
+    }
+    const Result<wire::TopicDescription> described = client::describe_topic(fiber, context, topic);
+    if (!described.ok() && is_local(described.error().code)) return described.error();
+    if (!described.ok()) return ReplayFate::UNKNOWN;
+    if (receipt.partition.value >= described->partitions.size()) return ReplayFate::LOST;
+    const wire::PartitionDescription& partition = described->partitions[receipt.partition.value];
+    return partition.is_available && partition.last_seq < receipt.sequence ? ReplayFate::LOST
+                                                                           : ReplayFate::UNKNOWN;
+}
+
+}  // namespace mortar::cli

@@ -1,0 +1,78 @@
+#include "tools/programs/cli/partitioner.h"
+
+#include <fmt/format.h>
+#include <zlib.h>
+
+#include <algorithm>
+
+#include "core/base/hash.h"
+#include "core/base/text_input.h"
+
+namespace mortar::cli {
+namespace {
+
+// MurmurHash2 with Kafka's seed.
+std::uint32_t kafka_murmur2(ByteSpan key) {
+    constexpr std::uint32_t SEED = 0x9747b28c;
+    constexpr std::uint32_t FACTOR = 0x5bd1e995;
+    constexpr std::size_t WORD_BYTES = 4;
+    std::uint32_t hash = SEED ^ static_cast<std::uint32_t>(key.size());
+    for (std::size_t at = 0; at < key.size(); at += WORD_BYTES) {
+        const std::size_t count = std::min(WORD_BYTES, key.size() - at);
+        std::uint32_t word = 0;
+        for (std::size_t i = 0; i < count; ++i)
+            word |= std::to_integer<std::uint32_t>(key[at + i]) << (8 * i);
+        if (count < WORD_BYTES) {
+            hash = (hash ^ word) * FACTOR;
+        } else {
+            word *= FACTOR;
+            hash = (hash * FACTOR) ^ ((word ^ (word >> 24)) * FACTOR);
+        }
+    }
+    hash = (hash ^ (hash >> 13)) * FACTOR;
+    return hash ^ (hash >> 15);
+}
+
+std::uint32_t hash_key(Partitioner partitioner, ByteSpan key) {
+    constexpr std::uint32_t SIGN_BIT = 0x8000'0000;
+    switch (partitioner) {
+        case Partitioner::NATIVE:
+            return fnv1a32(key);
+        case Partitioner::JAVA:
+            return kafka_murmur2(key) & ~SIGN_BIT;
+        case Partitioner::LIBRDKAFKA:
+            return static_cast<std::uint32_t>(
+                crc32_z(0, reinterpret_cast<const Bytef*>(key.data()), key.size()));
+        case Partitioner::SARAMA: {
+            // The magnitude of the hash as a signed number.
+            const std::uint32_t hash = fnv1a32(key);
+            return (hash & SIGN_BIT) != 0 ? 0 - hash : hash;
+        }
+    }
+    MORTAR_UNREACHABLE();
+}
+
+}  // namespace
+
+Result<Partitioner> parse_partitioner(std::string_view name) {
+    const auto is_any = [name](std::initializer_list<std::string_view> words) {
+        return std::ranges::any_of(words,
+                                   [name](auto word) { return equals_ignoring_case(name, word); });
+    };
+    // The others are the values of librdkafka's setting `partitioner`.
+    if (is_any({"native"})) return Partitioner::NATIVE;
+    if (is_any({"java", "murmur2", "murmur2_random"})) return Partitioner::JAVA;
+    if (is_any({"librdkafka", "crc32", "consistent_random"})) return Partitioner::LIBRDKAFKA;
+    if (is_any({"sarama", "fnv1a", "fnv1a_random"})) return Partitioner::SARAMA;
+    return make_error(ErrorCode::INVALID_ARGUMENT,
+                      fmt::format("'{}' is not a partitioner: write {}", name, PARTITIONER_HELP));
+}
+
+PartitionIndex partition_of(Partitioner partitioner, ByteSpan key, std::uint16_t partition_count) {
+    const bool hashes_empty =
+        partitioner == Partitioner::JAVA || partitioner == Partitioner::SARAMA;
+    if (key.empty() && !hashes_empty) return ANY_PARTITION;
+    return PartitionIndex(static_cast<std::uint16_t>(hash_key(partitioner, key) % partition_count));
+}
+
+}  // namespace mortar::cli

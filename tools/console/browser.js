@@ -4,6 +4,7 @@ import { failure } from "./dialog.js";
 import { field, hashOf, input, make, notice, select } from "../../core/admin/page/dom.js";
 import { filterFields, filterOf } from "./filter.js";
 import { MessageList } from "./message_list.js";
+import { viewOf } from "./numbering.js";
 import { Pager } from "./pager.js";
 import { startFields } from "./start.js";
 import { isDeadLetterTopic, many } from "../../core/admin/page/text.js";
@@ -11,7 +12,7 @@ import { isDeadLetterTopic, many } from "../../core/admin/page/text.js";
 /** @typedef {import("./message.js").Source} Source */
 
 /** @type {(source: Source, route: URLSearchParams) => Promise<import("./cursor.js").Range[]>} */
-async function rangesOf({ cluster, topic }, route) {
+async function rangesOf({ cluster, topic, isKafka }, route) {
   const [from, at, chosen] = [route.get("from"), Number(route.get("at")), route.get("partition")];
   const ranges = topic.partitions.filter(({ partition, isAvailable }) => (chosen ? `${partition}` === chosen : isAvailable));
   if (chosen && ranges.length === 0) throw new Error(`the topic has ${many(topic.partitions.length, "partition")}, numbered from 0`);
@@ -20,18 +21,18 @@ async function rangesOf({ cluster, topic }, route) {
   const startingAt = (starts) => ranges.map((range, index) => ({ ...range, first: Math.max(range.first, starts[index] ?? 0) }));
   if (from === "sequence") return startingAt(ranges.map(() => at));
   if (from === "offset") return startingAt(ranges.map(() => at + 1));
-  if (from === "time") return startingAt((await cluster.locate(topic.id, ranges.map(({ partition }) => partition), Origin.TIME, at)).map(({ sequence }) => sequence));
+  if (from === "time") return startingAt((await cluster.locate(topic.id, ranges.map(({ partition }) => partition), Origin.TIME, at, isKafka)).map(({ sequence }) => sequence));
   if (from !== "waiting") return ranges;
   const group = await cluster.queries.describeGroup(topic.name).catch(nullOn("UNKNOWN_GROUP", "NOT_AUTHORIZED"));
   return group?.topic === topic.name ? startingAt(ranges.map(({ partition }) => group.partitions[partition].nextSequence)) : ranges;
 }
 
 /** @type {(source: Source, route: URLSearchParams, refresh: () => void) => HTMLElement} */
-function startForm({ topic }, route, refresh) {
+function startForm({ topic, isKafka }, route, refresh) {
   /** @type {[string, string][]} */
   const ends = [["newest", "Newest"], ["oldest", "Oldest"]];
   if (isDeadLetterTopic(topic.name)) ends.unshift(["waiting", "Oldest waiting"]);
-  const start = startFields("Start at", ends, route);
+  const start = startFields("Start at", ends, isKafka, route);
   const indexes = topic.partitions.map(({ partition }) => /** @type {[string, string]} */ ([`${partition}`, `${partition}`]));
   const partition = select("partition", [["", "All"], ...indexes], route.get("partition") ?? "");
   const terms = filterFields(route);
@@ -43,7 +44,7 @@ function startForm({ topic }, route, refresh) {
   form.onsubmit = (event) => {
     event.preventDefault();
     const { from, at } = start.read();
-    const hash = hashOf({ topic: topic.name, partition: partition.value, from, ...(at === null ? {} : { at: `${at}` }), ...terms.read() });
+    const hash = hashOf({ topic: topic.name, ...viewOf(isKafka), partition: partition.value, from, ...(at === null ? {} : { at: `${at}` }), ...terms.read() });
     if (hash === location.hash) refresh();
     else location.hash = hash;
   };

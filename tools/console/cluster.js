@@ -13,7 +13,8 @@ const SOCKET_PATH = "/console/socket";
 const HOLD_REASONS = ["", "unsettled", "parked", "dead_letter", "backup", "reader", "skipped", "transaction"];
 const MSG_FLAG_REPLAYED = 2;
 const MSG_FLAG_KAFKA = 256;
-const READ_FLAG_KAFKA = 4;
+const KAFKA_FLAG = 4;
+const READ_FLAG_EXCERPTS = 16;
 export const QUERY_FLAG = 1;
 export const Origin = { EARLIEST: 0, LATEST: 1, SEQUENCE: 2, TIME: 3 };
 
@@ -72,7 +73,8 @@ function readTopic(result) {
   const hold = readHold(result);
   const settings = result.left ? readRows(result, () => `${readText(result)}=${readText(result)}`) : [];
   const progress = partitions.map(({ partition }) => readProgress(result, partition));
-  return { id, retention, partitions, hold, settings, progress, compacts: progress.some(({ compaction }) => compaction) };
+  const hasKafkaRecords = result.left > 0 && result.u8() === 1;
+  return { id, retention, partitions, hold, settings, progress, hasKafkaRecords, compacts: progress.some(({ compaction }) => compaction) };
 }
 
 export class Cluster {
@@ -92,19 +94,26 @@ export class Cluster {
 
   get queries() { return new Queries(this.link, now() + QUERY_MS); }
 
-  /** @param {string} name */
-  describeTopic(name) {
+  /**
+   * @param {string} name
+   * @param {boolean} looksForKafka sets `hasKafkaRecords`, for which the broker reads the disk
+   */
+  describeTopic(name, looksForKafka = false) {
     const bytes = encodeName("topic", name);
-    return this.#ask(new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes), (result) => ({ name, ...readTopic(result) }));
+    const writer = new FrameWriter(Op.DESCRIBE, 5 + bytes.length).u8(0).u16(bytes.length).bytes(bytes).u16(looksForKafka ? KAFKA_FLAG : 0);
+    return this.#ask(writer, (result) => ({ name, ...readTopic(result) }));
   }
 
   // A search by time reads the disk, so each partition has a request of its own.
-  /** @type {(topicId: number, partitions: number[], origin: number, value: number) => Promise<Position[]>} */
-  async locate(topicId, partitions, origin, value) {
+  /** @type {(topicId: number, partitions: number[], origin: number, value: number, isKafka: boolean) => Promise<Position[]>} */
+  async locate(topicId, partitions, origin, value, isKafka) {
+    const byRecordTime = isKafka && origin === Origin.TIME;
     const positions = [];
     for (const partition of partitions) {
-      const writer = new FrameWriter(Op.LOCATE, 13 + idBytes(topicId)).id(topicId).u16(partition).u8(origin).u64(value).u16(QUERY_FLAG);
-      positions.push({ partition, sequence: await this.#ask(writer, (result) => result.skip(4).u64()) });
+      const writer = new FrameWriter(Op.LOCATE, 13 + idBytes(topicId)).id(topicId).u16(partition).u8(origin).u64(value).u16(QUERY_FLAG | (byRecordTime ? KAFKA_FLAG : 0));
+      const { sequence, isByRecordTime } = await this.#ask(writer, (result) => ({ sequence: result.skip(4).u64(), isByRecordTime: result.skip(8).left > 0 }));
+      if (byRecordTime && !isByRecordTime) throw new Error("the leader runs an older release, which cannot search by record timestamps here");
+      positions.push({ partition, sequence });
     }
     return positions;
   }
@@ -119,7 +128,7 @@ export class Cluster {
   async peek(topicId, from, count, valueBytesMax) {
     for (let position = from; ;) {
       const writer = withPositions(new FrameWriter(Op.READ, 26 + idBytes(topicId)).id(topicId).u16(count).u32(0).u16(0), [position])
-        .u16(QUERY_FLAG | READ_FLAG_KAFKA | READ_FLAG_GAPS).u32(valueBytesMax);
+        .u16(QUERY_FLAG | KAFKA_FLAG | READ_FLAG_GAPS | READ_FLAG_EXCERPTS).u32(valueBytesMax);
       const { messages, gapEnds } = await this.#ask(writer, (result) => ({ messages: readRows(result, () => readPeeked(result)), gapEnds: readGapEnds(result) }));
       if (messages.length > 0 || gapEnds.length === 0 || gapEnds[0].sequence <= position.sequence) return messages;
       [position] = gapEnds;

@@ -18,6 +18,10 @@ const byteDecoder = new TextDecoder("latin1");
 /** @type {(bytes: Uint8Array | null, wanted: Uint8Array) => boolean} */
 const equals = (bytes, wanted) => bytes?.length === wanted.length && bytes.every((byte, index) => byte === wanted[index]);
 
+// A JSON writer may escape any character, and many escape all but ASCII. The two halves of a surrogate pair join by themselves.
+/** @param {string} text */
+const withoutJsonEscapes = (text) => text.replace(/(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt]){1,1024}/g, (escapes) => JSON.parse(`"${escapes}"`));
+
 /** @param {RegExpExecArray} match */
 function contextOf({ input: text, index, 0: matched }) {
   const [start, end] = [Math.max(0, index - LENGTH_BEFORE_MATCH), index + matched.length];
@@ -85,7 +89,11 @@ export class Filter {
   #decode(bytes) { return this.#isHex ? byteDecoder.decode(bytes) : decodeText(bytes); }
 
   /** @param {Uint8Array | null} bytes */
-  #find(bytes) { return bytes && this.#pattern?.exec(this.#decode(bytes)); }
+  #find(bytes) {
+    if (!bytes || !this.#pattern) return null;
+    const text = this.#decode(bytes);
+    return this.#pattern.exec(text) ?? (!this.#isHex && text.includes("\\") ? this.#pattern.exec(withoutJsonEscapes(text)) : null);
+  }
 
   /** @param {import("./kafka_record.js").Header} header */
   #isWanted([name, value]) { return (!this.#headerName || name === this.#headerName) && (!this.#headerValue || equals(value, this.#headerValue)); }

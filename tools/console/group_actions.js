@@ -20,9 +20,10 @@ function requireStopped(memberCount) {
 /**
  * @param {Cluster} cluster
  * @param {number[]} indexes the partitions to offer
+ * @param {boolean} isKafka whether it takes offsets and record timestamps
  */
-function targetFields(cluster, indexes) {
-  const start = startFields("Move to", [["oldest", "Oldest message"], ["newest", "After the newest"]]);
+function targetFields(cluster, indexes, isKafka) {
+  const start = startFields("Move to", [["oldest", "Oldest message"], ["newest", "After the newest"]], isKafka);
   const chosen = select("partition", [["", "All"], ...choices(indexes)]);
   /** @param {import("./cluster.js").Topic} topic */
   function locate(topic) {
@@ -31,7 +32,7 @@ function targetFields(cluster, indexes) {
     const origin = { oldest: Origin.EARLIEST, newest: Origin.LATEST, time: Origin.TIME }[from] ?? Origin.SEQUENCE;
     const isOffset = from === "offset";
     if (origin === Origin.SEQUENCE && partitions.length > 1) throw new Error(`${isOffset ? "an offset" : "a sequence"} belongs to one partition, so choose it`);
-    return cluster.locate(topic.id, partitions, origin, (at ?? 0) + Number(isOffset));
+    return cluster.locate(topic.id, partitions, origin, (at ?? 0) + Number(isOffset), isKafka);
   }
   return { fields: [field("Partition", chosen), ...start.fields], locate };
 }
@@ -49,9 +50,10 @@ const movesTable = (unit, moves) => make("div", "scroll", table([
 
 const moved = () => notice("good", "The group was moved");
 
-/** @type {(cluster: Cluster, shown: import("./cluster.js").Group, refresh: () => void) => void} */
-export function seekDialog(cluster, shown, refresh) {
-  const target = targetFields(cluster, shown.partitions.map(({ partition }) => partition));
+/** @type {(cluster: Cluster, shown: import("./cluster.js").Group, isKafka: boolean, refresh: () => void) => void} */
+export function seekDialog(cluster, shown, isKafka, refresh) {
+  const target = targetFields(cluster, shown.partitions.map(({ partition }) => partition), isKafka);
+  const shift = Number(isKafka);
   actionDialog(`Seek group ${visible(shown.name)}`, target.fields, async () => {
     const [topic, group] = [await cluster.describeTopic(shown.topic), await cluster.queries.describeGroup(shown.name)];
     if (group.topic !== shown.topic) throw new Error("the group now reads another topic");
@@ -59,7 +61,8 @@ export function seekDialog(cluster, shown, refresh) {
     const positions = await target.locate(topic);
     return {
       verb: "Seek",
-      summary: [movesTable("Next", positions.map(({ partition, sequence }) => ({ partition, before: group.partitions[partition].nextSequence, after: sequence }))),
+      summary: [movesTable(isKafka ? "Offset" : "Next", positions.map(({ partition, sequence }) =>
+        ({ partition, before: group.partitions[partition].nextSequence - shift, after: sequence - shift }))),
         make("p", "", "The group receives every message from there on, settled or not. Its counters and its list of parked messages start again.")],
       run: () => seek(cluster, group, topic.id, positions).then(moved),
     };
@@ -69,7 +72,7 @@ export function seekDialog(cluster, shown, refresh) {
 /** @type {(cluster: Cluster, shown: import("./directory.js").KafkaGroup, refresh: () => void) => void} */
 export function kafkaSeekDialog(cluster, shown, refresh) {
   const chosen = select("topic", choices(shown.topics.map(({ topic }) => topic)));
-  const target = targetFields(cluster, [...new Set(shown.partition_list.map(({ partition }) => partition))].sort((a, b) => a - b));
+  const target = targetFields(cluster, [...new Set(shown.partition_list.map(({ partition }) => partition))].sort((a, b) => a - b), true);
   actionDialog(`Seek Kafka group ${visible(shown.group)}`, [field("Topic", chosen), ...target.fields], async () => {
     const [topic, group] = [await cluster.describeTopic(chosen.value), await describeKafkaGroup(cluster, shown.group)];
     requireStopped(group.members);

@@ -4,23 +4,27 @@ import { MessageHeaders } from "../js/src/headers.js";
 import { FRAME_BYTES_MAX } from "../js/src/protocol.js";
 import { button, link, linkTo, make, table } from "../../core/admin/page/dom.js";
 import { failure } from "./dialog.js";
+import { positionText } from "./numbering.js";
 import { isDeadLetterTopic, many, moment, number, size } from "../../core/admin/page/text.js";
 import { excerpt, hexDump, indentedJson, isJson, nullMark, plainText, textOf } from "./value.js";
 
 const SHOWN_BYTES_MAX = 64 * 1024;
 const HEADERS_SHOWN_MAX = 100;
 const FIELD_BYTES_MAX = 1024;
+const UNDELIVERABLE_HEADER = "mortarmq-undeliverable";
 
 /** @typedef {import("./cluster.js").Peeked} Peeked */
 /** @typedef {import("./kafka_record.js").Header} Header */
-/** @typedef {import("../js/mortarmq.js").DeadLetter["deaths"][number]} Death */
-/** @typedef {{ cluster: import("./cluster.js").Cluster, topic: import("./cluster.js").Topic, groupNames: Map<number, string> }} Source */
+/** @typedef {import("../js/mortarmq.js").DeadLetter["deaths"][number] & { isUndeliverable?: boolean }} Death */
+/** @typedef {{ cluster: import("./cluster.js").Cluster, topic: import("./cluster.js").Topic, groupNames: Map<number, string>, isKafka: boolean }} Source `isKafka`: see numbering.js */
 
 // The value as it was published, without the envelope of a dead letter.
 /** @type {(topic: string, message: Peeked) => { value: Uint8Array, wholeBytes: number, deaths: Death[] }} */
 export function unwrap(topic, message) {
   const { value, deaths } = isDeadLetterTopic(topic) ? decodeDeadLetter(message.value) : { value: message.value, deaths: [] };
-  return { value, deaths, wholeBytes: message.valueBytes - (message.value.length - value.length) };
+  // A replay passes the header on, so it explains only the first death.
+  const marked = deaths.map((death, index) => ({ ...death, isUndeliverable: index === 0 && headersOf(message)[0]?.[0] === UNDELIVERABLE_HEADER }));
+  return { value, deaths: marked, wholeBytes: message.valueBytes - (message.value.length - value.length) };
 }
 
 // The key and the headers as their producer wrote them.
@@ -31,7 +35,10 @@ export const keyOf = ({ key, kafka }) => (kafka ? kafka.key : key.length ? key :
 export const headersOf = ({ headers, kafka }) => kafka?.headers ?? [...new MessageHeaders(headers)];
 
 /** @param {Death} death */
-export const causeOf = ({ reason, failures }) => (reason === "rejected" ? "rejected" : `failed ${many(failures, "time")}`);
+export function causeOf({ reason, failures, isUndeliverable }) {
+  if (isUndeliverable) return "undeliverable";
+  return reason === "rejected" ? "rejected" : `failed ${many(failures, "time")}`;
+}
 
 // A seek gives a group a new id, so an older one has no name.
 /** @type {(source: Source, death: Death) => Node | string} */
@@ -53,7 +60,7 @@ async function readValue({ cluster, topic }, message, bytesMax) {
 async function download(source, message) {
   const { value } = await readValue(source, message, FRAME_BYTES_MAX);
   const href = URL.createObjectURL(new Blob([value], { type: "application/octet-stream" }));
-  Object.assign(make("a"), { href, download: `message-${message.partition}-${message.sequence}.bin` }).click();
+  Object.assign(make("a"), { href, download: `message-${message.partition}-${source.isKafka ? `offset-${message.sequence - 1}` : message.sequence}.bin` }).click();
   URL.revokeObjectURL(href);
 }
 
@@ -88,13 +95,13 @@ export function headerList(headers) {
     headers.length > HEADERS_SHOWN_MAX ? make("p", "", `And ${number(headers.length - HEADERS_SHOWN_MAX)} more.`) : "");
 }
 
-/** @param {Peeked} message */
-function propertiesPanel(message) {
+/** @type {(source: Source, message: Peeked) => HTMLElement} */
+function propertiesPanel({ isKafka }, message) {
   const { kafka } = message;
   const key = keyOf(message);
   return make("div", "properties",
-    ...(kafka ? [make("h3", "", "Producer's timestamp"), make("p", "", kafka.timestampMs < 0 ? "None" : `${moment(kafka.timestampMs)} (${kafka.timestampMs})`),
-      make("h3", "", "Native sequence"), make("p", "", `${message.sequence}`)] : []),
+    ...(kafka ? [make("h3", "", "Producer's timestamp"), make("p", "", kafka.timestampMs < 0 ? "None" : `${moment(kafka.timestampMs)} (${kafka.timestampMs})`)] : []),
+    ...(isKafka && kafka && kafka.timestampMs !== message.timestampMs ? [make("h3", "", "Stored"), make("p", "", moment(message.timestampMs ?? 0))] : []),
     make("h3", "", "Key"), make("p", "", !key ? "None" : key.length ? excerpt(key, FIELD_BYTES_MAX) : "Empty"),
     make("h3", "", "Headers"), headerList(headersOf(message)),
     make("p", "", message.isReplayed ? "This message is the replay of a dead letter." : ""));
@@ -108,12 +115,14 @@ function causesPanel(source, deaths) {
     ["Cause", "", causeOf],
     ["First failure", "", (death) => moment(death.firstFailure.getTime())],
     ["Last failure", "", (death) => moment(death.lastFailure.getTime())],
-    ["Original", "", ({ partition, sequence }) => link(`${partition}:${sequence}`, { topic, partition: `${partition}`, from: "sequence", at: `${sequence}` })],
+    // Only a Kafka client can read an undeliverable record.
+    ["Original", "", ({ partition, sequence, isUndeliverable: isKafka = false }) => link(positionText(isKafka, { partition, sequence }),
+      { topic, partition: `${partition}`, from: isKafka ? "offset" : "sequence", at: `${sequence - Number(isKafka)}` })],
   ], deaths, ""));
 }
 
 /** @type {(source: Source, message: Peeked) => Promise<HTMLElement>} */
 export async function messagePanel(source, message) {
   const { deaths } = unwrap(source.topic.name, message);
-  return make("div", "message", deaths.length ? causesPanel(source, deaths) : "", await valuePanel(source, message), propertiesPanel(message));
+  return make("div", "message", deaths.length ? causesPanel(source, deaths) : "", await valuePanel(source, message), propertiesPanel(source, message));
 }

@@ -3,6 +3,7 @@ import { replayDialog } from "./actions.js";
 import { failure } from "./dialog.js";
 import { button, make, row, table } from "../../core/admin/page/dom.js";
 import { causeOf, groupOf, messagePanel, unwrap } from "./message.js";
+import { positionText, timeOf } from "./numbering.js";
 import { SEARCH_BYTES_MAX, SEARCH_COUNT_MAX, abortable } from "./pager.js";
 import { isDeadLetterTopic, many, moment, number, size } from "../../core/admin/page/text.js";
 import { excerpt, highlighted, nullMark } from "./value.js";
@@ -17,7 +18,7 @@ const PAUSED = `The search pauses after reading ${many(SEARCH_COUNT_MAX, "messag
 /** @type {(source: Source, message: Listed) => HTMLElement} */
 function opener(source, message) {
   const detail = make("tr", "detail");
-  const toggle = button(message.kafka ? `${message.partition}, offset ${message.sequence - 1}` : `${message.partition}:${message.sequence}`, async () => {
+  const toggle = button(positionText(source.isKafka, message), async () => {
     const line = /** @type {HTMLTableRowElement} */ (toggle.closest("tr"));
     toggle.ariaExpanded = String(!detail.isConnected);
     if (detail.isConnected) return detail.remove();
@@ -25,7 +26,7 @@ function opener(source, message) {
     detail.replaceChildren(cell);
     line.after(detail);
     cell.replaceChildren(await messagePanel(source, message).catch((error) => failure("The message cannot be shown", error)));
-  }, message.kafka ? "offset" : "");
+  }, source.isKafka ? "offset" : "");
   toggle.ariaExpanded = "false";
   return toggle;
 }
@@ -49,7 +50,7 @@ function columnsOf(source) {
   /** @type {import("../../core/admin/page/dom.js").Column<Listed>[]} */
   const common = [
     ["Position", "name", (message) => opener(source, message)],
-    ["Published", "word moment", (message) => moment(message.timestampMs ?? 0)],
+    [source.isKafka ? "Timestamp" : "Published", "word moment", (message) => moment(timeOf(source.isKafka, message))],
     ["Key", "word key", ({ key, kafka }) => (kafka?.key === null ? nullMark() : excerpt(key, EXCERPT_BYTES))],
     ["Value", "word excerpt", (message) => valueExcerpt(source, message)],
   ];
@@ -140,7 +141,7 @@ export class MessageList {
     const isFull = count >= ROW_COUNT_MAX && hasMore;
     const summary = isSearch ? [`${number(count)} shown of ${many(readCount, "message")} searched.`, hasMore ? whyStopped || "There may be more." : "The search is complete."]
       : [count ? `${many(count, "message")} shown.` : error ? "" : "No messages here."];
-    this.#status.textContent = [...summary, hasMissed ? "Retention has removed some meanwhile." : "", isFull ? "Start at a sequence or a time to see others." : ""].join(" ").trim();
+    this.#status.textContent = [...summary, hasMissed ? "Retention has removed some meanwhile." : "", isFull ? "Start at a position or a time to see others." : ""].join(" ").trim();
     this.#cancel.hidden = true;
     this.#more.disabled = false;
     this.#more.hidden = isFull || !hasMore || error?.name === "NOT_AUTHORIZED";

@@ -3,6 +3,7 @@
 import { FRAME_BYTES_MAX } from "../js/src/protocol.js";
 import { nullOn } from "./cluster.js";
 import { Cursor, bytesOf } from "./cursor.js";
+import { timeOf } from "./numbering.js";
 
 const PREVIEW_BYTES = 2048; // more than the largest envelope of a dead letter
 const PAGE_COUNT = 50;
@@ -33,6 +34,7 @@ export const abortable = (signal, promise) => new Promise((resolve, reject) => {
 export class Pager {
   #cluster;
   #topic;
+  #isKafka;
   #sign;
   #filter;
   /** @type {Lane[]} those that have something left */
@@ -49,9 +51,10 @@ export class Pager {
    * @param {boolean} isBackward
    * @param {import("./filter.js").Filter | null} filter
    */
-  constructor({ cluster, topic }, ranges, isBackward, filter) {
+  constructor({ cluster, topic, isKafka }, ranges, isBackward, filter) {
     this.#cluster = cluster;
     this.#topic = topic;
+    this.#isKafka = isKafka;
     this.#sign = isBackward ? -1 : 1;
     this.#filter = filter;
     this.#lanes = ranges.map((range) => ({ cursor: new Cursor(range, isBackward), buffer: [], reachedMs: -this.#sign * Infinity }));
@@ -97,7 +100,7 @@ export class Pager {
 
   /** @param {Lane[]} lanes */
   #foremost(lanes) {
-    const rank = (/** @type {Lane} */ { buffer, reachedMs }) => this.#sign * (buffer[0]?.timestampMs ?? reachedMs);
+    const rank = (/** @type {Lane} */ { buffer, reachedMs }) => this.#sign * (buffer.length ? timeOf(this.#isKafka, buffer[0]) : reachedMs);
     return lanes.reduce((best, lane) => (rank(lane) < rank(best) ? lane : best));
   }
 
@@ -127,7 +130,7 @@ export class Pager {
     if (!response) return this.#skipRemoved(read, signal);
     const messages = lane.cursor.advance(response, countMax);
     lane.buffer = filter ? messages.flatMap((message) => filter.match(message) ?? []).map(previewOf) : messages;
-    lane.reachedMs = messages.at(-1)?.timestampMs ?? lane.reachedMs;
+    if (messages.length) lane.reachedMs = timeOf(this.#isKafka, messages[messages.length - 1]);
     this.foundCount += lane.buffer.length;
     this.readCount += messages.length;
     this.#readBytes += bytesOf(response);
@@ -136,7 +139,7 @@ export class Pager {
   /** @type {(missing: import("./cluster.js").Position, signal: AbortSignal) => Promise<void>} */
   async #skipRemoved({ partition, sequence }, signal) {
     const { id, partitions } = await abortable(signal, this.#cluster.describeTopic(this.#topic.name));
-    if (id !== this.#topic.id || partitions[partition].first <= sequence) throw new Error(`message ${sequence} of partition ${partition} cannot be read`);
+    if (id !== this.#topic.id || partitions[partition].first <= sequence) throw new Error(`${this.#isKafka ? `offset ${sequence - 1}` : `message ${sequence}`} of partition ${partition} cannot be read`);
     for (const { cursor } of this.#lanes) cursor.trim(partitions[cursor.partition].first);
     this.hasMissed = true;
   }

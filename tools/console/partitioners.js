@@ -28,4 +28,5 @@ export const PARTITIONERS = new Map([
   ["native", { clients: "native clients", hash: hashKey }],
   ["java", { clients: "Kafka's Java client", hash: murmur2 }],
   ["librdkafka", { clients: "librdkafka", hash: crc32 }],
+  ["sarama", { clients: "Sarama", hash: (key) => Math.abs(hashKey(key) | 0) }],
 ]);

@@ -25,20 +25,21 @@ export function readProgress(result, partition) {
   return { compaction, transaction };
 }
 
-/** @type {import("../../core/admin/page/dom.js").Column<NonNullable<Progress["compaction"]>>[]} */
-const COMPACTION_COLUMNS = [
+// The last sequence of a range is also the offset after it.
+/** @type {(isKafka: boolean) => import("../../core/admin/page/dom.js").Column<NonNullable<Progress["compaction"]>>[]} */
+const compactionColumns = (isKafka) => [
   ["Partition", "word", ({ partition }) => `${partition}`],
-  ["Compacted through", "number", ({ through }) => (through ? number(through) : "–")],
+  [isKafka ? "Compacted before offset" : "Compacted through", "number", ({ through }) => (through ? number(through) : "–")],
   ["Backlog", "number", ({ backlogBytes }) => size(backlogBytes)],
   ["Passes", "number", ({ passes }) => number(passes)],
   ["Current pass", "number", ({ position, end }) => (position < end ? `at ${number(position)} of ${number(end)}` : "–")],
 ];
 
-/** @type {import("../../core/admin/page/dom.js").Column<NonNullable<Progress["transaction"]>>[]} */
-const TRANSACTION_COLUMNS = [
+/** @type {(isKafka: boolean) => import("../../core/admin/page/dom.js").Column<NonNullable<Progress["transaction"]>>[]} */
+const transactionColumns = (isKafka) => [
   ["Partition", "word", ({ partition }) => `${partition}`],
   ["Transaction", "name", ({ id, producerId }) => (id ? visible(id) : make("span", "soft", `of producer ${producerId}`))],
-  ["Begins at", "number", ({ first }) => number(first)],
+  [isKafka ? "Begins at offset" : "Begins at", "number", ({ first }) => number(first - Number(isKafka))],
   ["Open for", "number", ({ ageMs, timeoutMs }) => (timeoutMs ? time(Math.floor(ageMs / 1000)) : "–")],
   ["Timeout", "number", ({ timeoutMs }) => (timeoutMs ? time(Math.ceil(timeoutMs / 1000)) : "–")],
 ];
@@ -47,14 +48,14 @@ const TRANSACTION_COLUMNS = [
 const section = (title, columns, rows) => (rows.length === 0 ? ""
   : Object.assign(make("details", "progress", make("summary", "", title), table(columns, rows)), { open: rows.length <= OPEN_ROW_COUNT_MAX }));
 
-/** @param {Progress[]} partitions */
-export function progressSections(partitions) {
+/** @type {(partitions: Progress[], isKafka: boolean) => (HTMLElement | "")[]} */
+export function progressSections(partitions, isKafka) {
   const compactions = partitions.flatMap(({ compaction }) => compaction ?? []);
   const transactions = partitions.flatMap(({ transaction }) => transaction ?? []);
   const failing = compactions.filter(({ error }) => error);
   return [
     failing.length ? notice("warn", `Compaction is delayed in ${many(failing.length, "partition")}`, `Partition ${failing[0].partition}: ${failing[0].error}`) : "",
-    section(`Consumers wait for an open transaction in ${many(transactions.length, "partition")}`, TRANSACTION_COLUMNS, transactions),
-    section(`Compaction: ${size(compactions.reduce((sum, { backlogBytes }) => sum + backlogBytes, 0))} of backlog`, COMPACTION_COLUMNS, compactions),
+    section(`Consumers wait for an open transaction in ${many(transactions.length, "partition")}`, transactionColumns(isKafka), transactions),
+    section(`Compaction: ${size(compactions.reduce((sum, { backlogBytes }) => sum + backlogBytes, 0))} of backlog`, compactionColumns(isKafka), compactions),
   ];
 }

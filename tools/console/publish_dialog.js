@@ -5,6 +5,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../js/src/protocol.js";
 import { actionDialog } from "./dialog.js";
 import { facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
 import { headerList } from "./message.js";
+import { positionText } from "./numbering.js";
 import { PARTITIONERS } from "./partitioners.js";
 import { preparePublish } from "./publish.js";
 import { number, size, visible } from "../../core/admin/page/text.js";
@@ -76,8 +77,16 @@ function choosePartition({ partitions }, choice, key) {
   return [available[Math.floor(Math.random() * available.length)].partition, ", at random"];
 }
 
-/** @type {(cluster: import("./cluster.js").Cluster, topic: Topic, refresh: () => void) => void} */
-export function publishDialog(cluster, topic, refresh) {
+/** @type {(topic: Topic, choice: string, key: Uint8Array) => HTMLElement | ""} */
+function hashingWarning({ hasKafkaRecords, partitions }, choice, key) {
+  if (!hasKafkaRecords || choice !== "native" || !key.length || partitions.length === 1) return "";
+  const others = [...PARTITIONERS].filter(([name]) => name !== "native").map(([, { clients, hash }]) => `${hash(key) % partitions.length} in ${clients}`);
+  return notice("warn", "Kafka producers hash keys differently",
+    `This topic has Kafka records, so a message or tombstone can miss the partition of its key. That partition is ${others.join(", ")}. Go back to choose one.`);
+}
+
+/** @type {(cluster: import("./cluster.js").Cluster, topic: Topic, isKafka: boolean, refresh: () => void) => void} */
+export function publishDialog(cluster, topic, isKafka, refresh) {
   const [readKey, keyControls] = keyField();
   const [readValue, valueControls] = valueField();
   const headerLines = textArea("headers", 2, "name=value, one on each line");
@@ -87,7 +96,7 @@ export function publishDialog(cluster, topic, refresh) {
   actionDialog(`Publish to ${visible(topic.name)}`, [fields], async () => {
     const [key, value, headers] = [readKey(), await readValue(), parseHeaders(headerLines.value)];
     // The topic may have gained partitions since it was shown.
-    const current = await cluster.describeTopic(topic.name);
+    const current = await cluster.describeTopic(topic.name, true);
     const [partition, reason] = choosePartition(current, choice.value, key);
     const send = preparePublish(cluster, current, { partition, key, value, headers: encodeHeaders(headers) });
     return {
@@ -97,10 +106,11 @@ export function publishDialog(cluster, topic, refresh) {
         make("div", "publish", facts([["Key", key.length ? excerpt(key, EXCERPT_BYTES) : "None"],
           value ? [`Value, ${size(value.length)}`, excerpt(value, EXCERPT_BYTES)] : ["Value", nullMark()],
           ["Headers", headerList(headers)], ["Partition", `${partition}${reason}`]])),
+        hashingWarning(current, choice.value, key),
         make("p", "", "Every group of the topic receives it. It cannot be taken back.")],
       async run() {
         const { sequence } = await send();
-        return notice("good", "The message was published", `It is message ${partition}:${sequence}, at Kafka offset ${sequence - 1}.`);
+        return notice("good", "The message was published", `It is ${isKafka ? "in partition" : "message"} ${positionText(isKafka, { partition, sequence })}.`);
       },
     };
   }, refresh);

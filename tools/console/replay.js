@@ -55,6 +55,10 @@ class Replay {
   #member = null;
   /** @type {MessageFrame | null} */
   #letter = null;
+  /** @type {MessageFrame | null} the delivery that was published last */
+  #published = null;
+  /** @type {ReturnType<typeof readReceipt> | null} */
+  receipt = null;
 
   /**
    * @param {import("./message.js").Source} source
@@ -74,12 +78,16 @@ class Replay {
     });
   }
 
-  // Null if the letter is settled already.
+  // `receipt` stays null if the letter is settled already.
   async publish() {
     const letter = await this.#persist((connection) => this.#take(connection)).catch((/** @type {MortarError} */ error) => {
       throw new MortarError(error.name, error.message, "not_executed");
     });
-    if (!letter) return null;
+    if (letter) await this.#send(letter);
+  }
+
+  /** @param {MessageFrame} letter */
+  async #send(letter) {
     const { key, value, timestampMs } = letter.content;
     const headers = letter.isTombstone ? markTombstone(letter.content.headers) : letter.content.headers;
     const { deaths } = decodeDeadLetter(value);
@@ -87,13 +95,17 @@ class Replay {
     // A seek of the group gives it a new id, and so allows another replay.
     const producerId = producerIdOf([this.#groupId, letter.partition, letter.sequence, lastFailure.getTime()].join());
     const frame = addressPub(draftPub(key, value, { headers, timestampMs: timestampMs ?? 0, isReplay: true }), topicId, partition, producerId, 1);
-    return this.#link.request(frame, (result) => readReceipt(result, partition), this.#deadline, { needsVersion2: true, effect: "change" });
+    this.receipt = await this.#link.request(frame, (result) => readReceipt(result, partition), this.#deadline, { needsVersion2: true, effect: "change" });
+    this.#published = letter;
   }
 
   settle() {
     return this.#persist(async (connection) => {
       const letter = await this.#take(connection);
-      if (letter) await call(connection, ackFrame(letter));
+      if (!letter) return;
+      // A later delivery may come from a restored cluster, which lacks the replay. Any other drops the repetition.
+      if (letter !== this.#published) await this.#send(letter);
+      await call(connection, ackFrame(letter));
     });
   }
 
@@ -188,9 +200,9 @@ class Replay {
 export async function replay(source, shown) {
   const attempt = new Replay(source, shown);
   try {
-    const receipt = await attempt.publish();
-    const settleError = receipt && await attempt.settle().then(() => null, (error) => error);
-    return { receipt, settleError };
+    await attempt.publish();
+    const settleError = attempt.receipt && await attempt.settle().then(() => null, (error) => error);
+    return { receipt: attempt.receipt, settleError };
   } finally {
     await attempt.close();
   }

@@ -7,11 +7,12 @@ const HOUR_MS = 3600e3;
 /**
  * @param {string} label
  * @param {[string, string][]} ends
+ * @param {boolean} isKafka whether a number is an offset
  * @param {URLSearchParams} initial `from` and `at`
  */
-export function startFields(label, ends, initial = new URLSearchParams()) {
+export function startFields(label, ends, isKafka, initial = new URLSearchParams()) {
   const [given, at] = [initial.get("from") ?? "", Number(initial.get("at"))];
-  const from = select("from", [...ends, ["sequence", "Sequence"], ["offset", "Kafka offset"], ["time", "Time"]], given);
+  const from = select("from", [...ends, isKafka ? ["offset", "Kafka offset"] : ["sequence", "Sequence"], ["time", isKafka ? "Record timestamp" : "Time"]], given);
   const sequence = Object.assign(input("sequence", "number", given === "sequence" ? `${at}` : ""), { min: "1", max: `${Number.MAX_SAFE_INTEGER}`, required: true });
   const offset = Object.assign(input("offset", "number", given === "offset" ? `${at}` : ""), { min: "0", max: `${Number.MAX_SAFE_INTEGER - 1}`, required: true });
   const shownTime = moment(given === "time" ? at : Math.floor((Date.now() - HOUR_MS) / 1000) * 1000).replace(" ", "T");

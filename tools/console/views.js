@@ -4,6 +4,7 @@ import { browser } from "./browser.js";
 import { messageCount } from "./changes.js";
 import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
 import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
+import { numberingButton, usesOffsets } from "./numbering.js";
 import { progressSections } from "./progress.js";
 import { publishDialog } from "./publish_dialog.js";
 import { button, facts, link, linkTo, make, notice, searchable, table } from "../../core/admin/page/dom.js";
@@ -65,24 +66,26 @@ export async function topicsView(cluster) {
 
 /** @type {View} */
 export async function topicView(cluster, route, refresh) {
-  const topic = await cluster.describeTopic(route.get("topic") ?? "");
+  const topic = await cluster.describeTopic(route.get("topic") ?? "", true);
   const groups = await listReaders(cluster);
   const { name, hold, partitions } = topic;
   const isLetters = isDeadLetterTopic(name);
+  const isKafka = !isLetters && usesOffsets(route, topic.hasKafkaRecords);
   const held = hold && holdText(hold.reason, hold.group, topic.retention.dropsUnsettled);
   return [
-    heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh), isLetters ? "" : button("Publish…", () => publishDialog(cluster, topic, refresh)),
+    heading(isLetters ? "Dead letters" : "Topic", name, button("Refresh", refresh),
+      ...(isLetters ? [] : [numberingButton(route, isKafka), button("Publish…", () => publishDialog(cluster, topic, isKafka, refresh))]),
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),
     facts([
-      [topic.compacts ? "Sequences" : "Messages", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
+      [!topic.compacts ? "Messages" : isKafka ? "Offsets" : "Sequences", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
       ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention, topic.compacts)], ["Settings", topic.settings.join(", ") || "defaults"],
       ["Groups", groupLinks(groups.all.filter((group) => group.topic === name))],
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],
     ]),
     held ? notice("warn", "Messages are held back from retention", `${held.cause} ${held.advice}`) : "",
-    ...progressSections(topic.progress),
+    ...progressSections(topic.progress, isKafka),
     groups.warning,
-    browser({ cluster, topic, groupNames: new Map(groups.native.map((group) => [group.id, group.name])) }, route, refresh),
+    browser({ cluster, topic, isKafka, groupNames: new Map(groups.native.map((group) => [group.id, group.name])) }, route, refresh),
   ];
 }
 
@@ -92,6 +95,7 @@ export async function groupView(cluster, route, refresh) {
   const clients = await cluster.clients(group.id);
   const members = new Map((clients ?? []).flatMap((client) =>
     client.members.filter((member) => member.group_id === group.id).map((member) => [`${member.member_id}`, { ...client, id: `${member.member_id}` }])));
+  const isKafka = usesOffsets(route, false);
   /** @param {string | null} owner */
   function ownerText(owner) {
     const member = owner === null ? undefined : members.get(owner);
@@ -100,8 +104,8 @@ export async function groupView(cluster, route, refresh) {
   /** @param {string} id */
   const partitionsOf = (id) => group.partitions.filter(({ owner }) => owner === id).map(({ partition }) => partition).join(", ") || "none, standing by";
   return [
-    heading("Group", group.name, button("Refresh", refresh), button("Seek…", () => seekDialog(cluster, group, refresh)),
-      button("Delete…", () => deleteGroupDialog(cluster, Kind.NATIVE, group.name))),
+    heading("Group", group.name, button("Refresh", refresh), isDeadLetterTopic(group.topic) ? "" : numberingButton(route, isKafka),
+      button("Seek…", () => seekDialog(cluster, group, isKafka, refresh)), button("Delete…", () => deleteGroupDialog(cluster, Kind.NATIVE, group.name))),
     facts([["Topic", linkTo("topic", group.topic)], ["Lag", number(group.lag)], ["Members", number(group.memberCount)]]),
     make("section", "", make("div", "top", make("h2", "", "Members")), members.size
       ? table([...CLIENT_COLUMNS, ["Partitions", "word list", (/** @type {ClientConnection & { id: string }} */ member) => partitionsOf(member.id)]], [...members.values()])
@@ -109,9 +113,11 @@ export async function groupView(cluster, route, refresh) {
     make("section", "", make("div", "top", make("h2", "", "Partitions")), table([
       ["Partition", "name", ({ partition }) => `${partition}`],
       ["Member", "word list", ({ owner }) => ownerText(owner)],
-      ["Next", "number", ({ partition, nextSequence, lag }) =>
-        (lag ? link(number(nextSequence), { topic: group.topic, partition: `${partition}`, from: "sequence", at: `${nextSequence}` }) : number(nextSequence))],
-      ["Last", "number", ({ lastSequence }) => number(lastSequence)],
+      [isKafka ? "Offset" : "Next", "number", ({ partition, nextSequence, lag }) => {
+        const at = nextSequence - Number(isKafka);
+        return lag ? link(number(at), { topic: group.topic, partition: `${partition}`, from: isKafka ? "offset" : "sequence", at: `${at}` }) : number(at);
+      }],
+      [isKafka ? "End offset" : "Last", "number", ({ lastSequence }) => number(lastSequence)],
       ["Lag", "number", ({ lag }) => number(lag)],
       ["In flight", "number", ({ inFlight }) => number(inFlight)],
     ], group.partitions)),

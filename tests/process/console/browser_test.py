@@ -163,6 +163,27 @@ class Pages(BrowserCase):
         self.shoot("replay-after-restore")
         self.assertEqual((self.values("t"), self.client.describe_group("t.dlq").lag), ([b"new"], 1))
 
+    def test_a_replay_is_published_again_if_a_restore_comes_before_its_acknowledgement(self):
+        self.start(1)
+        self.client.create_topic("t", 1)
+        self.client.publish("t", "letter")
+        self.reject("t", 1)
+        self.node.kill()
+        copy = shutil.copytree(self.node.data, self.node.data.with_name("copy"))
+        self.cluster.start()
+        self.sign_in()
+        self.go(topic="t.dlq")
+        self.page.evaluate(f"Object.assign(trap, {{ op: {ACK}, loses: 'request', hasSprung: false }})")
+        self.act("Replay", "Replay")
+        self.page.wait("trap.hasSprung")
+        self.node.kill()
+        shutil.rmtree(self.node.data)
+        copy.rename(self.node.data)
+        self.cluster.start()
+        self.page.evaluate("trap.isHolding = false")
+        self.assertIn("was replayed", self.outcome())
+        self.assertEqual((self.values("t"), self.client.describe_group("t.dlq").lag), ([b"letter"] * 2, 0))
+
     def test_values_of_every_kind(self):
         self.start(1)
         self.client.create_topic("t", 1)

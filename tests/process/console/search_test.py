@@ -8,7 +8,7 @@ from pathlib import Path
 
 from browser_test import MARKUP, PUB, BrowserCase
 from console_case import ROOT_TOKEN
-from gap_data import LAYOUTS, Kafka, placed, restore_with_gaps
+from gap_data import LAYOUTS, placed, restore_with_gaps
 from local_broker import free_ports
 
 READ = 19
@@ -33,7 +33,7 @@ class SearchCase(BrowserCase):
         return self.status()
 
     def search(self, topic="t", **terms):
-        self.go(topic=topic, **{"from": "oldest"} | terms)
+        self.go(topic=topic, **{"from": "oldest", "view": "native"} | terms)
         self.assertIn("complete", self.status())
         return self.column("Position")
 
@@ -54,7 +54,7 @@ class Search(SearchCase):
         self.reject("t", 3)
         long_key = "k" * 300 + "end"
         self.kcat("-P", "-t", "t", "-K:", "-Z", "-Hnothing", "-Hh=one", "-Hh=two", given=f"k1:\n{long_key}:v\n:keyless\n")
-        kafka = [f"0, offset {offset}" for offset in (3, 4, 5)]
+        kafka = ["0:4", "0:5", "0:6"]
         self.sign_in()
         for terms, expected in (
             ({"key": "k1"}, ["0:1", kafka[0]]), ({"key": long_key}, [kafka[1]]), ({"text": "KEND"}, [kafka[1]]),
@@ -63,6 +63,8 @@ class Search(SearchCase):
             ({"text": "(1+1)"}, ["0:1"]), ({"text": ".*"}, []), ({"text": "00 FFe2", "key": "fe01", "hex": 1}, ["0:2"]), ({"text": MARKUP}, ["0:3"]),
         ):
             self.assertEqual(self.search(**terms), expected, terms)
+        self.assertEqual(self.search(key="k1", view="kafka"), ["0, offset 0", "0, offset 3"])
+        self.search(text="city")
         self.page.fill(".controls", text="zürich")
         self.page.click(".controls input", "Search")
         self.page.says(".searching", "2 shown of 6 messages")
@@ -73,6 +75,19 @@ class Search(SearchCase):
         for terms, problem in ({"key": "f f", "hex": 1}, "pairs of hex digits"), ({"text": "x" * 1001}, "limit is 1000"):
             self.go(topic="t", **terms)
             self.page.says(".console .bad", problem)
+
+    def test_text_is_found_however_json_escapes_it(self):
+        self.start(1)
+        self.client.create_topic("t", 1)
+        for value in json.dumps({"city": "Zürich 😀"}), r'"Z\u00FCRICH a\/b \"q\""', r'"Z\\u00fcrich"', r"\u12 \x \ud83d":
+            self.client.publish("t", value)
+        self.client.publish("t", "", json.dumps("Genève"), headers={"h": json.dumps("Köln")})
+        self.sign_in()
+        for text, expected in (("😀", [1]), ('a/b "q"', [2]), (r"\u00fc", [1, 2, 3]), (r"\u12", [4]), ("genève", [5]), ("köln", [5]), ("zürich", [1, 2])):
+            self.assertEqual(self.search(text=text), [f"0:{sequence}" for sequence in expected], text)
+        self.assertEqual(self.page.texts(".match"), ["Zürich", "ZüRICH"])
+        self.shoot("search-escaped")
+        self.assertEqual(self.search(text="c3bc", hex=1), [])
 
     def test_the_largest_values_are_searched_to_their_end_with_a_pause(self):
         self.start(1)
@@ -120,12 +135,11 @@ class Search(SearchCase):
         restore_with_gaps(self.cluster)
         self.sign_in()
         for topic, layout in LAYOUTS.items():
-            expected = [f"0, offset {first + delta - 1}" if isinstance(part, Kafka) else f"0:{first + delta}"
-                        for first, part in placed(layout) for delta in part.deltas]
+            expected = [f"0:{first + delta}" for first, part in placed(layout) for delta in part.deltas]
             for start, ordered in ("oldest", expected), ("newest", expected[::-1]):
                 with self.subTest(topic=topic, start=start):
                     self.assertEqual(self.search(topic, text="m", **{"from": start}), ordered)
-                    self.go(topic=topic, **{"from": start})
+                    self.go(topic=topic, view="native", **{"from": start})
                     self.assertEqual(self.column("Position"), ordered)
 
     def test_gaps_and_1024_partitions_against_a_model(self):
@@ -144,7 +158,7 @@ class Publish(SearchCase):
         self.start_with_kafka()
         self.client.create_topic("t", 1)
         self.sign_in()
-        self.assertIn("message 0:1, at Kafka offset 0", self.publish(key=MARKUP, value=f" é\n{MARKUP}", headers="h=1\n\nh=a=b\n<img>="))
+        self.assertIn("It is message 0:1.", self.publish(key=MARKUP, value=f" é\n{MARKUP}", headers="h=1\n\nh=a=b\n<img>="))
         self.publish(key="00ff", key_form="hex", value="80 00\nFe", value_form="hex")
         self.publish()
         self.publish(key="gone", value="ignored", value_form="null", headers="h=v")
@@ -175,16 +189,16 @@ class Publish(SearchCase):
         self.client.create_topic("t", 7)
         keys = ["é" * count + tail for count in range(1, 9) for tail in ("", "x")]
         self.cli("produce", "t", "--from-json", given="".join(json.dumps({"key": key, "value": "native"}) + "\n" for key in keys))
-        for name, options in ("java", ["-Xpartitioner=murmur2_random"]), ("librdkafka", []):
+        for name, options in ("java", ["-Xpartitioner=murmur2_random"]), ("librdkafka", []), ("sarama", ["-Xpartitioner=fnv1a_random"]):
             self.kcat("-P", "-t", "t", "-K:", *options, given="".join(f"{key}:{name}\n" for key in keys))
         with self.client.read("t") as reader:
             stored = {(each.value.decode(), each.key.decode()): each.partition for each in reader}
-        self.assertEqual(len(stored), 3 * len(keys))
+        self.assertEqual(len(stored), 4 * len(keys))
         self.sign_in()
         self.assertEqual(list(stored.values()), self.page.evaluate(f"""import("/assets/tools/console/partitioners.js").then(({{ PARTITIONERS }}) =>
             {json.dumps(list(stored))}.map(([name, key]) => PARTITIONERS.get(name).hash(new TextEncoder().encode(key)) % 7))"""))
-        self.assertIn(f"message {stored['java', 'é']}:", self.publish(key="é", partition="java"))
-        self.assertIn("message 6:", self.publish(key="é", partition="6"))
+        self.assertIn(f"in partition {stored['java', 'é']},", self.publish(key="é", partition="java"))
+        self.assertIn("in partition 6,", self.publish(key="é", partition="6"))
 
     def test_rights(self):
         self.start(1)

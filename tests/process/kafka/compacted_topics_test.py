@@ -255,7 +255,7 @@ class Console(Case):
         page.open(f"http://{self.cluster.leader().admin}/#topic=t")
         page.says(".progress", "<i>billing")
         page.says(".messages", "null")
-        self.assertEqual(page.texts("[data-label='Compacted through'], [data-label='Begins at']"), ["10", "9"])
+        self.assertEqual(page.texts("[data-label='Compacted before offset'], [data-label='Begins at offset']"), ["10", "9"])
         self.assertEqual(page.texts(".messages [data-label=Key]"), ["end", "k0", "k2", "k1"])
         if directory := os.environ.get("SCREENSHOTS"):
             page.screenshot(Path(directory) / "compacted.png")

@@ -2,9 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "core/base/undeliverable.h"
 #include "core/batch/extensions.h"
 #include "core/batch/kafka_message.h"
-#include "core/wire/envelope.h"
 
 namespace mortar {
 namespace {
@@ -169,12 +169,15 @@ ExpandedMessage BatchExpander::make_excerpt(kafka::Message message, std::string_
     const std::string note = fmt::format("{} A Kafka client can read it at offset {}.", cause,
                                          message_.sequence.value - 1);
     if (!keeps_value) {
-        omitted_value_ = std::string(wire::OMITTED_VALUE_PREFIX) + note;
+        omitted_value_ = std::string(OMITTED_VALUE_PREFIX) + note;
         message.value = as_byte_span(omitted_value_);
     }
     add_marks(message);
-    const wire::Header first{std::string(wire::UNDELIVERABLE_HEADER), note};
-    ByteVector headers = wire::encode_headers({&first, 1}, 0).value();
+    const kafka::Header first{UNDELIVERABLE_HEADER, as_byte_span(note)};
+    ByteVector encoded;
+    kafka::encode_headers(encoded, {&first, 1});
+    ByteVector headers;
+    kafka::to_native_headers(encoded, headers);
     if (!message.headers.empty()) kafka::to_native_headers(message.headers, headers);
     append_extension(extensions_, Extension::HEADERS, headers);
     message_.key = message.key.value_or(ByteSpan());

@@ -19,7 +19,7 @@ Result<std::uint64_t> message_count_of(const Record& record);
 struct ExpandedMessage {
     Record record;
     // No native frame can carry the Kafka record, and `record` is an excerpt of it: its key is shortened, its first header is
-    // wire::UNDELIVERABLE_HEADER, and a text replaces a value that does not fit.
+    // UNDELIVERABLE_HEADER, and a text replaces a value that does not fit.
     bool is_oversized = false;
 };
 

@@ -7,6 +7,7 @@
 
 #include "core/base/hash.h"
 #include "core/base/kafka_fields.h"
+#include "core/base/undeliverable.h"
 #include "core/client/outcome.h"
 #include "core/fiber/deadline.h"
 #include "core/wire/codec.h"
@@ -39,8 +40,8 @@ Error forgotten_error() {
 // contract L4
 Result<void> check_letter(std::string_view letter) {
     const wire::Envelope envelope = MORTAR_TRY(wire::decode_envelope(as_byte_span(letter)));
-    if (wire::is_value_omitted(envelope.original))
-        return make_error(ErrorCode::INVALID_ARGUMENT, wire::OMITTED_VALUE_REFUSAL);
+    if (is_value_omitted(envelope.original))
+        return make_error(ErrorCode::INVALID_ARGUMENT, OMITTED_VALUE_REFUSAL);
     // Contract L1: only topics of dead letters hold more.
     if (letter.size() <= wire::MAX_VALUE_LEN) return {};
     return make_error(ErrorCode::INVALID_ARGUMENT,

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "core/base/undeliverable.h"
 #include "core/batch/batch_mark.h"
 #include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
@@ -39,7 +40,7 @@ bool is_letter_of(const Record& record, const Death& death) {
 }
 
 bool omits_value(ByteSpan letter) {
-    return wire::is_value_omitted(wire::decode_envelope(letter).value().original);
+    return is_value_omitted(wire::decode_envelope(letter).value().original);
 }
 
 Result<StoredLetter> find_among(const RecordBytes& records, const Death& death) {

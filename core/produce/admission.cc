@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/hash.h"
+#include "core/base/undeliverable.h"
 #include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
 #include "core/wire/envelope.h"
@@ -16,8 +17,8 @@ namespace {
 // Contract L4.
 Result<void> check_replay(ByteSpan value) {
     const wire::Envelope envelope = MORTAR_TRY(wire::decode_envelope(value));
-    if (wire::is_value_omitted(envelope.original))
-        return make_error(ErrorCode::DLQ_PATH_OVERFLOW, wire::OMITTED_VALUE_REFUSAL);
+    if (is_value_omitted(envelope.original))
+        return make_error(ErrorCode::DLQ_PATH_OVERFLOW, OMITTED_VALUE_REFUSAL);
     if (envelope.hops.size() <= wire::PATH_HOPS_MAX) return {};
     return make_error(ErrorCode::DLQ_PATH_OVERFLOW,
                       "it died " + std::to_string(envelope.hops.size()) +

@@ -60,15 +60,4 @@ static_assert(envelope_head_bytes(PATH_HOPS_MAX + 1, true) <= MAX_ENVELOPE_HEAD_
 ByteVector encode_envelope(std::span<const Hop> hops, ByteSpan original);
 Result<Envelope> decode_envelope(ByteSpan value);
 
-// The first header in the dead letter of a Kafka record that no native frame can carry. It says why, and where the record is.
-inline constexpr std::string_view UNDELIVERABLE_HEADER = "mortarmq-undeliverable";
-// If the record's value does not fit in that dead letter either, a text that begins with this takes its place.
-inline constexpr std::string_view OMITTED_VALUE_PREFIX = "MortarMQ omitted this value. ";
-inline bool is_value_omitted(ByteSpan original) {
-    return as_string_view(original).starts_with(OMITTED_VALUE_PREFIX);
-}
-inline constexpr const char* OMITTED_VALUE_REFUSAL =
-    "it cannot be replayed, because its record was too large to be copied: read the original with "
-    "a Kafka client";
-
 }  // namespace mortar::wire

@@ -1,6 +1,7 @@
 // Kafka records that no native frame can carry.
 #include <gtest/gtest.h>
 
+#include "core/base/undeliverable.h"
 #include "tests/unit/deliver/client.h"
 #include "tests/unit/kafka/batches.h"
 
@@ -54,7 +55,7 @@ TEST_F(Undeliverable, records_become_dead_letters_and_the_group_goes_on) {
     EXPECT_EQ(letters[0].value, "kept");
     EXPECT_EQ(letters[0].hops.at(0).sequence, Sequence(2));
     EXPECT_EQ(letters[0].hops.at(0).failures, 0U);
-    EXPECT_TRUE(letters[1].value.starts_with(wire::OMITTED_VALUE_PREFIX));
+    EXPECT_TRUE(letters[1].value.starts_with(OMITTED_VALUE_PREFIX));
     EXPECT_TRUE(letters[1].value.ends_with("at offset 2."));
     EXPECT_EQ(bench.state().dead, 2U);
     EXPECT_EQ(bench.state().skipped, 0U);

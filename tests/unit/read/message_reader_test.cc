@@ -1,7 +1,7 @@
+#include "core/base/undeliverable.h"
 #include "core/batch/kafka_message.h"
 #include "core/batch/marker.h"
 #include "core/fiber/group.h"
-#include "core/wire/envelope.h"
 #include "tests/unit/read/read_world.h"
 
 namespace mortar::message_reader_test {
@@ -132,9 +132,9 @@ TEST_F(MessageReading, an_oversized_message_is_reported_between_its_neighbors) {
         const Messages excerpt =
             messages.read(*fiber, KEY, Sequence(3), Sequence(3), 1, {.takes_excerpts = true})
                 .value();
-        EXPECT_TRUE(wire::is_value_omitted(excerpt.records.at(0).value));
+        EXPECT_TRUE(is_value_omitted(excerpt.records.at(0).value));
         EXPECT_EQ(wire::decode_headers(properties_of(excerpt.records[0]).headers)->at(0).name,
-                  wire::UNDELIVERABLE_HEADER);
+                  UNDELIVERABLE_HEADER);
         read_one(messages, KEY, 4, LIMIT);
         read_one(messages, KEY, 5);
         EXPECT_EQ(messages.stats().decode_count, 1U);

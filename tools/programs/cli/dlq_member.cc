@@ -1,5 +1,6 @@
 #include "tools/programs/cli/dlq_member.h"
 
+#include "core/base/undeliverable.h"
 #include "core/fiber/deadline.h"
 #include "core/meta/catalog.h"
 
@@ -13,7 +14,7 @@ Result<Letter> decode_letter(client::Message message) {
 std::string_view Letter::reason(std::size_t hop_index) const {
     // A replay passes the header on, so it explains only the first death.
     const bool is_undeliverable = hop_index == 0 && !message.headers.empty() &&
-                                  message.headers.front().name == wire::UNDELIVERABLE_HEADER;
+                                  message.headers.front().name == UNDELIVERABLE_HEADER;
     return is_undeliverable ? "undeliverable" : wire::death_reason_name(hops.at(hop_index).reason);
 }
 

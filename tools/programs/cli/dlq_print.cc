@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <map>
 
+#include "core/base/undeliverable.h"
 #include "tools/programs/cli/dlq_scan.h"
 #include "tools/programs/cli/message_json.h"
 #include "tools/programs/cli/table.h"
@@ -188,7 +189,7 @@ int dlq_show(Fiber& fiber, Session& session, const DeadLetters& arguments) {
             LetterNames(arguments).source_topic, arguments.sequence, arguments.partition));
         return EXIT_REFUSED;
     }
-    if (arguments.value_only && wire::is_value_omitted(as_byte_span(found->original()))) {
+    if (arguments.value_only && is_value_omitted(as_byte_span(found->original()))) {
         complain(found->original());
         return EXIT_REFUSED;
     }

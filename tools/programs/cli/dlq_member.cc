@@ -1,5 +1,6 @@
 #include "tools/programs/cli/dlq_member.h"
 
+#include "core/base/undeliverable.h"
 #include "core/fiber/deadline.h"
 #include "core/meta/catalog.h"
 
@@ -8,6 +9,13 @@ namespace mortar::cli {
 Result<Letter> decode_letter(client::Message message) {
     wire::Envelope envelope = MORTAR_TRY(wire::decode_envelope(as_byte_span(message.value)));
     return Letter{std::move(message), std::move(envelope.hops), envelope.original.size()};
+}
+
+std::string_view Letter::reason(std::size_t hop_index) const {
+    // A replay passes the header on, so it explains only the first death.
+    const bool is_undeliverable = hop_index == 0 && !message.headers.empty() &&
+                                  message.headers.front().name == UNDELIVERABLE_HEADER;
+    return is_undeliverable ? "undeliverable" : wire::death_reason_name(hops.at(hop_index).reason);
 }
 
 LetterNames::LetterNames(const DeadLetters& arguments) : source_topic(arguments.topic) {
@@ -34,6 +42,7 @@ void LetterMember::connect() {
     options.group = names_.group;
     options.credit_count = LETTER_WINDOW_COUNT;
     options.credit_bytes = window_bytes_;
+    options.repeats_acks = false;
     notes_.reset();
     consumer_ = std::make_unique<client::Consumer>(session_.env, session_.link_options(), options);
     notes_ = std::make_unique<ConnectionNotes>(session_, consumer_->link());

@@ -251,11 +251,13 @@ class Console(Case):
         self.compact()
         self.begin("<i>billing")
         self.wait_until(lambda: self.partition()["compaction"]["compacted_through"] == 9, "a pass up to the transaction")
+        for text in "compacted before offset 9,", "consumers wait at offset 9 for":
+            self.cli("topics", "describe", "t", "--offsets", says=text)
         page = self.enterContext(contextlib.closing(Chromium()))
         page.open(f"http://{self.cluster.leader().admin}/#topic=t")
         page.says(".progress", "<i>billing")
         page.says(".messages", "null")
-        self.assertEqual(page.texts("[data-label='Compacted before offset'], [data-label='Begins at offset']"), ["10", "9"])
+        self.assertEqual(page.texts("[data-label='Compacted before offset'], [data-label='Begins at offset']"), ["9", "9"])
         self.assertEqual(page.texts(".messages [data-label=Key]"), ["end", "k0", "k2", "k1"])
         if directory := os.environ.get("SCREENSHOTS"):
             page.screenshot(Path(directory) / "compacted.png")

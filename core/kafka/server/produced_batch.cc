@@ -66,6 +66,7 @@ class BatchAppender {
             const std::optional<Status> status = MORTAR_TRY(append_whole(first_rules));
             if (status) return *status;
         }
+        MORTAR_ASSERT(pending_ != nullptr);  // nothing was published
         if (view_.is_transactional()) return refuse(refusal_to_unpack());
         Result<Status> status = append_unpacked();
         if (!status.is(ErrorCode::LIMIT_REACHED)) return status;

@@ -102,12 +102,22 @@ Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& cont
     }
 }
 
-Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
-                                              std::string_view name, bool looks_for_kafka) {
+static Result<wire::TopicDescription> ask_about_topic(Fiber& fiber, const QueryContext& context,
+                                                      std::string_view name, bool looks_for_kafka) {
     MORTAR_TRY(check_name("topic", name));
     const wire::Describe request{wire::Subject::TOPIC, std::string(name), {}, looks_for_kafka};
     return wire::decode_topic_description(
         MORTAR_TRY(query(fiber, context, wire::Op::DESCRIBE, request)));
+}
+
+Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
+                                              std::string_view name) {
+    return ask_about_topic(fiber, context, name, false);
+}
+
+Result<wire::TopicDescription> describe_topic_records(Fiber& fiber, const QueryContext& context,
+                                                      std::string_view name) {
+    return ask_about_topic(fiber, context, name, true);
 }
 
 Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& context,

@@ -27,9 +27,11 @@ struct StartPoint {
 // Topics include the dead-letter topics.
 Result<std::vector<wire::ListEntry>> list(Fiber& fiber, const QueryContext& context,
                                           wire::Subject subject);
-// looks_for_kafka: see wire::Describe. The broker then reads the disk.
 Result<wire::TopicDescription> describe_topic(Fiber& fiber, const QueryContext& context,
-                                              std::string_view name, bool looks_for_kafka = false);
+                                              std::string_view name);
+// Also says whether the topic holds Kafka records, for which the broker reads the disk.
+Result<wire::TopicDescription> describe_topic_records(Fiber& fiber, const QueryContext& context,
+                                                      std::string_view name);
 // UNKNOWN_GROUP if there is none.
 Result<wire::GroupDescription> describe_group(Fiber& fiber, const QueryContext& context,
                                               std::string_view name);

@@ -68,7 +68,7 @@ bool has_kafka_records(Fiber& fiber, const Session& session, client::Link& link,
     if (link.wire_version() == wire::WIRE_VERSION) return false;
     const client::QueryContext context{session.env, link,
                                        session.env.clock.now() + ADVICE_PATIENCE};
-    const auto described = client::describe_topic(fiber, context, topic, true);
+    const auto described = client::describe_topic_records(fiber, context, topic);
     return described.ok() && described->has_kafka_records;
 }
 

@@ -16,7 +16,6 @@
 #include "core/node/data_folder.h"
 #include "core/node/format_check.h"
 #include "core/node/format_converter.h"
-#include "core/node/memory_budgets.h"
 #include "core/node/peer_settings.h"
 #include "core/node/reserving_disk.h"
 #include "core/node/spare_disk.h"
@@ -28,6 +27,7 @@
 #include "core/replica/node.h"
 #include "core/retention/arrival_store.h"
 #include "core/retention/log_trimmer.h"
+#include "core/retention/state_sweeper.h"
 #include "core/session/leader_office.h"
 #include "core/session/server.h"
 #include "core/web/console_listener.h"
@@ -46,7 +46,14 @@ Result<void> first_error(Result<void> earlier, Result<void> later) {
     return earlier.ok() ? std::move(later) : std::move(earlier);
 }
 
+MemoryBudgets memory_budgets(const BrokerOptions& options) {
+    MemoryBudgets budgets = divide_memory(options.config.memory_max_bytes);
+    if (options.state_memory) budgets.state = *options.state_memory;
+    return budgets;
+}
+
 StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets& memory,
+                               const std::shared_ptr<MemoryAccount>& account,
                                CatalogListeners listeners) {
     StorageOptions storage;
     storage.listeners = std::move(listeners);
@@ -56,8 +63,11 @@ StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets
     storage.log.segment_max_bytes = options.config.segment_max_bytes;
     storage.log.checkpoint_every_bytes = options.checkpoint_every_bytes;
     storage.log.tail_cache_bytes = options.tail_cache_bytes;
-    storage.log.shared = {memory.unflushed_bytes, memory.tail_cache_bytes,
-                          std::make_shared<Quota>(memory.disk_read_count)};
+    storage.log.shared = {
+        memory.unflushed_bytes, memory.tail_cache_bytes,
+        std::make_shared<Quota>(memory.disk_read_count, MemoryCharge(account, MemoryUse::TRAFFIC),
+                                wire::MAX_FRAME_LEN),
+        memory.state.kafka_producer_bytes, account};
     storage.journal = options.journal;
     storage.journal.file_bytes = std::min(options.journal.file_bytes, memory.journal_file_bytes);
     return storage;
@@ -93,19 +103,28 @@ struct BrokerParts {
     };
 
     BrokerParts(Env& env, const BrokerOptions& options)
-        : memory(divide_memory(options.config.memory_max_bytes)),
+        : memory(memory_budgets(options)),
+          account(std::make_shared<MemoryAccount>(options.config.memory_max_bytes)),
+          reserved_memory(account, MemoryUse::RESERVED),
+          codec_memory(std::make_shared<Quota>(memory.codec_bytes,
+                                               MemoryCharge(account, MemoryUse::CODECS))),
           timing_disk(env.disk, env.clock),
           bad_block_disk(env, timing_disk, std::bind_front(&BrokerParts::may_give_up_block, this)),
           reserving_disk(bad_block_disk, options.reserve_bytes),
           disk(reserving_disk, bad_block_disk, env.log),
           storage_env{env.clock, env.scheduler, env.net, disk, env.rng, env.log},
-          storage(storage_env, storage_options(options, memory, catalog_listeners())),
-          frame_budget(memory.unfinished_frame_bytes),
+          storage(storage_env, storage_options(options, memory, account, catalog_listeners())),
+          frame_budget(memory.unfinished_frame_bytes, {account, MemoryUse::TRAFFIC}),
           accepting(env.scheduler),
           keeping(env.scheduler),
           maintaining(env.scheduler),
           playing(env.scheduler) {
         storage.journal().set_space_kept(reserving_disk.is_enabled());
+        reserved_memory.set(memory.reserved_bytes);
+    }
+
+    std::shared_ptr<Quota> traffic_quota(std::uint64_t bytes) const {
+        return std::make_shared<Quota>(bytes, MemoryCharge(account, MemoryUse::TRAFFIC));
     }
 
     CatalogListeners catalog_listeners() {
@@ -153,6 +172,9 @@ struct BrokerParts {
     }
 
     MemoryBudgets memory;
+    std::shared_ptr<MemoryAccount> account;
+    MemoryCharge reserved_memory;
+    std::shared_ptr<Quota> codec_memory;  // for producers, readers and compaction
     std::unique_ptr<Listener> client_listener;
     std::unique_ptr<Listener> peer_listener;        // in a cluster of more than one
     std::unique_ptr<Listener> ws_listener;          // for browsers, when it is on
@@ -171,6 +193,7 @@ struct BrokerParts {
     std::unique_ptr<FormatConverter> converter;
     std::unique_ptr<LogTrimmer> trimmer;
     std::unique_ptr<ArrivalStore> arrivals;
+    std::unique_ptr<StateSweeper> sweeper;
     std::unique_ptr<DiskMonitor> monitor;
     std::unique_ptr<LeaderOffice> office;
     std::unique_ptr<peer::PeerLinks> links;  // in a cluster of more than one
@@ -364,6 +387,14 @@ void Broker::start_maintenance() {
     parts.maintaining.spawn("broker.format",
                             [&parts](Fiber& fiber) { parts.converter->run(fiber); });
     parts.maintaining.spawn("broker.trim", [&parts](Fiber& fiber) { parts.trimmer->run(fiber); });
+    const auto connection_count = [&parts] {
+        return parts.server == nullptr ? 0 : parts.server->budgets().connection_count;
+    };
+    parts.sweeper = std::make_unique<StateSweeper>(
+        env_, *parts.storage.metadata(), *parts.storage.partitions(),
+        StateSweeper::Options{milliseconds(options_.config.kafka_producer_id_expiration_ms),
+                              parts.account, connection_count});
+    parts.maintaining.spawn("broker.sweep", [&parts](Fiber& fiber) { parts.sweeper->run(fiber); });
     parts.maintaining.spawn("broker.arrivals",
                             [&parts](Fiber& fiber) { parts.arrivals->run(fiber); });
     parts.maintaining.spawn("broker.progress",
@@ -380,7 +411,13 @@ void Broker::build_replica() {
     LeaderOffice::Options office;
     office.message_cache_bytes = parts.memory.message_cache_bytes;
     office.is_disk_exhausted = std::bind_front(&BrokerParts::is_disk_exhausted, &parts);
+    office.restored_epoch = [&parts] {
+        const peer::ClusterId& id = parts.storage.promises()->cluster_id();
+        return peer::skips_positions(id) ? peer::archive_epoch(id) : LeaderEpoch();
+    };
     office.compaction = options_.compaction;
+    office.compaction.memory = parts.account;
+    office.compaction.codec_memory = parts.codec_memory;
     if (office.compaction.key_map_bytes == 0) {
         office.compaction.key_map_bytes = config.compaction_memory_bytes > 0
                                               ? config.compaction_memory_bytes
@@ -391,7 +428,7 @@ void Broker::build_replica() {
     office.delivery.poll_max_wait = milliseconds(config.poll_max_wait_ms);
     office.delivery.credit_initial_count = config.credit_initial_count;
     office.delivery.group_members_max = config.group_members_max;
-    office.delivery.large_message_quota = std::make_shared<Quota>(parts.memory.large_message_bytes);
+    office.delivery.large_message_quota = parts.traffic_quota(parts.memory.large_message_bytes);
     office.delivery.ledger_bytes_min = options_.ledger_bytes_min;
     office.delivery.unsettled_count_max = options_.unsettled_count_max;
     office.delivery.observer = options_.delivery_observer;
@@ -487,19 +524,23 @@ void Broker::build_kafka() {
     // A new leader reads the offsets topic before it serves a group, so it is kept smaller than the ledger.
     const kafka::GroupOptions groups{
         config.group_members_max,
-        parts.memory.kafka_group_bytes,
+        parts.memory.state.kafka_group_bytes / 2,
         options_.ledger_bytes_min / 16,
         seconds(std::int64_t{60} * config.kafka_offsets_retention_minutes),
         milliseconds(config.kafka_initial_rebalance_delay_ms),
         milliseconds(config.kafka_consumer_session_timeout_ms),
-        milliseconds(config.kafka_consumer_heartbeat_interval_ms)};
+        milliseconds(config.kafka_consumer_heartbeat_interval_ms),
+        parts.account};
     const kafka::TransactionOptions transactions{
         milliseconds(config.kafka_transaction_timeout_ms_max),
         milliseconds(config.kafka_transactional_id_expiration_ms),
-        parts.memory.kafka_group_bytes / 2, options_.kafka_producer_epoch_max};
+        parts.memory.state.transactional_id_bytes / 2, options_.kafka_producer_epoch_max,
+        parts.account};
     const auto node_index = static_cast<std::uint64_t>(std::ranges::count_if(
         config.peers, [&](const PeerConfig& peer) { return peer.node_id < config.node_id; }));
-    kafka::TermOptions options{groups, transactions, node_index};
+    kafka::TermOptions options{
+        groups,        transactions,      node_index, nullptr, parts.memory.kafka_work_bytes,
+        parts.account, parts.codec_memory};
     if (parts.forks != nullptr)
         options.forced_epoch = std::bind_front(&ForkGuard::last_forced_epoch, parts.forks.get());
     const kafka::NodeParts node{env_,
@@ -582,8 +623,8 @@ Result<void> Broker::serve(Fiber& fiber) {
     }
     parts.server = std::make_unique<SessionServer>(
         SessionContext{env_, *parts.office, parts.auth, parts.frame_budget,
-                       std::make_shared<Quota>(parts.memory.reserved_frame_bytes),
-                       parts.memory.outbox_bytes, parts.memory.full_read_count},
+                       parts.traffic_quota(parts.memory.reserved_frame_bytes),
+                       parts.memory.outbox_bytes, parts.memory.full_read_count, parts.account},
         std::move(parts.client_listener), options_.connection_count_max);
     parts.accepting.spawn("broker.accept",
                           [&server = *parts.server](Fiber& own) { server.serve(own); });
@@ -718,7 +759,8 @@ StatusReporter Broker::reporter() const {
                            .server = parts.server.get(),
                            .trimmer = parts.trimmer.get(),
                            .journal = &parts.storage.journal(),
-                           .disk = parts.monitor.get()});
+                           .disk = parts.monitor.get(),
+                           .memory = parts.account.get()});
 }
 
 NodeStatus Broker::node_status() const {

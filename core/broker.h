@@ -29,6 +29,7 @@
 #include "core/meta/catalog.h"
 #include "core/node/config.h"
 #include "core/node/disk_monitor.h"
+#include "core/node/memory_budgets.h"
 #include "core/node/run_marker.h"
 #include "core/node/secrets.h"
 #include "core/replica/node.h"
@@ -77,6 +78,8 @@ struct BrokerOptions {
     StaticFiles console_scripts = {};
     std::string_view client_script = {};
     CompactionOptions compaction{};
+    // In place of the limits that follow from memory_max_bytes.
+    std::optional<MemoryBudgets::State> state_memory = std::nullopt;
 };
 
 struct BrokerParts;

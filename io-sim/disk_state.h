@@ -110,6 +110,8 @@ struct Inode {
     bool has_large_sectors = false;  // it was written while the disk had them
     // A byte of each corruption at rest, by offset, with its wrong value.
     std::map<std::uint64_t, std::byte> corrupt_bytes;
+    // The offsets that were corrupted while its name was not durable. They may lie where no program reads.
+    std::vector<std::uint64_t> doubtful_offsets;
     std::uint32_t open_count = 0;
     bool is_named = false;  // by a cached name
     // Folders:

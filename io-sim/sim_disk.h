@@ -221,6 +221,8 @@ class SimDisk : public Disk {
     void note_corrupt(const std::string& path, std::uint64_t file_offset);
     // Those of them that a program would still read, ascending.
     std::vector<std::uint64_t> corrupt_offsets(const std::string& path) const;
+    // Whether another flip there could repair the byte.
+    bool may_be_corrupt(const std::string& path, std::uint64_t file_offset) const;
     // The file's content no longer matters.
     void forget_corrupt(const std::string& path);
     // What list tells of this path; without it a file is the owner's alone.

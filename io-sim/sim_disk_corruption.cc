@@ -75,7 +75,11 @@ void SimDisk::shorten(const std::string& path, std::uint64_t size_bytes) {
 
 void SimDisk::note_corrupt(const std::string& path, std::uint64_t file_offset) {
     // While a file is being replaced, the caller may have read one and corrupted the other.
-    if (state_.find(path) != state_.find_durable(path)) return;
+    if (const std::optional<InodeNumber> named = state_.find(path);
+        named != state_.find_durable(path)) {
+        if (named) state_.inode(*named).doubtful_offsets.push_back(file_offset);
+        return;
+    }
     Inode& file = state_.inode(state_.find_durable(path).value());
     // A second corruption of one byte may have undone the first.
     if (file.corrupt_bytes.erase(file_offset) == 0)
@@ -85,6 +89,12 @@ void SimDisk::note_corrupt(const std::string& path, std::uint64_t file_offset) {
 void SimDisk::forget_corrupt(const std::string& path) {
     if (const std::optional<InodeNumber> number = state_.find(path))
         state_.inode(*number).corrupt_bytes.clear();
+}
+
+bool SimDisk::may_be_corrupt(const std::string& path, std::uint64_t file_offset) const {
+    const std::optional<InodeNumber> number = state_.find(path);
+    return number && (std::ranges::count(state_.inode(*number).doubtful_offsets, file_offset) > 0 ||
+                      std::ranges::count(corrupt_offsets(path), file_offset) > 0);
 }
 
 std::vector<std::uint64_t> SimDisk::corrupt_offsets(const std::string& path) const {

@@ -31,7 +31,7 @@ constexpr std::uint64_t LIVES_ON_ONE_IN = 3;
 
 // A second flip could repair the byte while a broker is about to read it.
 bool is_corrupt(const SimDisk& disk, const std::string& path, std::uint64_t file_offset) {
-    return std::ranges::count(disk.corrupt_offsets(path), file_offset) > 0;
+    return disk.may_be_corrupt(path, file_offset);
 }
 
 bool rot_last_byte(const FaultScene& scene, SimNode& node, const std::string& path) {

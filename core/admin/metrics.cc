@@ -101,6 +101,8 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "Messages and batches that this leader has delayed because compaction was behind."},
     {"mortarmq_group_held_messages", "gauge",
      "Messages that a group has kept from retention for long. mortarmq groups delete frees them."},
+    {"mortarmq_memory_bytes", "gauge", "Memory that this node has charged to its account, by use."},
+    {"mortarmq_memory_max_bytes", "gauge", "The total of that account, memory_max_bytes."},
 }};
 
 namespace {
@@ -210,6 +212,12 @@ void add_node(Samples& samples, const NodeStatus& node) {
         samples.add(Metric::COMPACTION_REMOVED, "", node.compaction->removed_count);
         samples.add(Metric::COMPACTION_MEMORY, "", node.compaction->key_map_bytes);
         samples.add(Metric::COMPACTION_DELAYED, "", node.compaction->delayed_count);
+    }
+    if (node.memory) {
+        for (std::size_t use = 0; use < MEMORY_USE_NAMES.size(); ++use)
+            samples.add(Metric::MEMORY, label("use", std::string(MEMORY_USE_NAMES[use])),
+                        node.memory->used_bytes(static_cast<MemoryUse>(use)));
+        samples.add(Metric::MEMORY_MAX, "", node.memory->total_bytes());
     }
     for (const HoldingGroup& holding : node.holding_groups)
         samples.add(Metric::HELD,
@@ -357,12 +365,11 @@ class LeaderPage {
                 produced.reset();
                 continue;
             }
-            if (produced) *produced += partition.commit_seq->value;
+            if (produced) *produced += partition.jumps.used_between({}, *partition.commit_seq);
             const std::string both =
                 labels + "," + label("partition", std::to_string(partition.partition.value));
             samples_.add(Metric::DEPTH, both,
-                         std::min(of_groups.floors.depth(partition.partition, *partition.last_seq),
-                                  partition.kept_count()));
+                         partition.count_after(of_groups.floors.floor_of(partition.partition)));
             samples_.add(Metric::LAST_SEQ, both, partition.last_seq->value);
         }
         if (produced) samples_.add(Metric::PRODUCED, labels, *produced);

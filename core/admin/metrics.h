@@ -78,8 +78,10 @@ enum class Metric : std::uint8_t {
     MIRROR_LAG,
     COMPACTION_DELAYED,
     HELD,
+    MEMORY,
+    MEMORY_MAX,
 };
-inline constexpr std::size_t METRIC_COUNT = 53;
+inline constexpr std::size_t METRIC_COUNT = 55;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

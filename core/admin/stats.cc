@@ -513,10 +513,9 @@ void SlowestFloors::add(PartitionIndex partition, Sequence ack_floor) {
     floor = floor ? std::min(*floor, ack_floor) : ack_floor;
 }
 
-std::uint64_t SlowestFloors::depth(PartitionIndex partition, Sequence last_seq) const {
-    const bool has_group = partition.value < floors_.size() && floors_[partition.value];
-    const Sequence floor = has_group ? *floors_[partition.value] : Sequence(0);
-    return sequence_distance(std::min(floor, last_seq), last_seq);
+Sequence SlowestFloors::floor_of(PartitionIndex partition) const {
+    return partition.value < floors_.size() ? floors_[partition.value].value_or(Sequence(0))
+                                            : Sequence(0);
 }
 
 HttpAnswer answer_admin(const AdminState& state, const std::string& method,

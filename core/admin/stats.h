@@ -15,6 +15,7 @@
 
 #include "core/base/histogram.h"
 #include "core/base/ids.h"
+#include "core/base/memory_account.h"
 #include "core/base/mirror_status.h"
 #include "core/base/partition_progress.h"
 #include "core/base/result.h"
@@ -26,6 +27,7 @@
 #include "core/env/stage_histogram.h"
 #include "core/http/http_server.h"
 #include "core/node/run_marker.h"
+#include "core/partition/sequence_jumps.h"
 #include "core/retention/holding_group.h"
 
 namespace mortar {
@@ -123,7 +125,8 @@ struct NodeStatus {
     };
     std::vector<Stage> stages;
     std::optional<CompactionStats> compaction;  // of a leader
-    std::vector<HoldingGroup> holding_groups;   // of a leader
+    std::optional<MemoryAccount> memory;
+    std::vector<HoldingGroup> holding_groups;  // of a leader
 };
 
 struct PartitionStatus {
@@ -143,9 +146,12 @@ struct PartitionStatus {
     Sequence first_seq{1};   // earlier messages are removed
     std::uint64_t size_bytes = 0;
     PartitionProgress progress = {};  // only the leader knows
+    SequenceJumps jumps = {};
 
-    std::uint64_t kept_count() const {
-        return last_seq >= first_seq ? sequence_distance(first_seq, *last_seq) + 1 : 0;
+    // The kept messages after this one.
+    std::uint64_t count_after(Sequence floor) const {
+        return jumps.used_between(std::max(floor, Sequence(first_seq.value - 1)),
+                                  last_seq.value_or(Sequence()));
     }
 };
 
@@ -225,8 +231,8 @@ inline constexpr std::size_t PARKED_LISTED_MAX = 100;
 class SlowestFloors {
   public:
     void add(PartitionIndex partition, Sequence ack_floor);
-    // Contract E1.
-    std::uint64_t depth(PartitionIndex partition, Sequence last_seq) const;
+    // The depth of contract E1 counts from here.
+    Sequence floor_of(PartitionIndex partition) const;
 
   private:
     std::vector<std::optional<Sequence>> floors_;

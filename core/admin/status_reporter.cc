@@ -68,6 +68,7 @@ NodeStatus StatusReporter::node_status() const {
         if (const CompactionStatus* compaction = sources_.office->compaction())
             status.compaction = compaction->stats();
     }
+    if (sources_.memory != nullptr) status.memory = *sources_.memory;
     if (sources_.disk != nullptr && sources_.disk->space()) {
         const peer::DiskReport disk = sources_.disk->report();
         // A leader reports the sample by which it refuses PUBs, so that the two never disagree.
@@ -224,6 +225,7 @@ std::vector<PartitionStatus> partition_states(const StatusSources& sources, cons
         state.sync_count = log.sync_count;
         state.size_bytes = log.size_bytes;
         state.first_seq = topic.retention.trimmed_through(i).next();
+        state.jumps = partition->jumps();
         state.is_quarantined = partition->is_quarantined();
         state.is_closed = partition->is_closed();
         state.message_bytes = partition->arrivals().message_bytes();
@@ -287,7 +289,8 @@ GroupStatus group_summary(const StatusSources& sources, const ConsumerGroup& gro
         partition.ack_floor = state.ack_floor;
         const Sequence last = state.last_known();
         if (state.last_seq)
-            partition.lag = sequence_distance(std::min(last, state.ack_floor), last);
+            partition.lag =
+                sequence_distance(std::min(last, state.ack_floor), last) - state.jumped_above_floor;
         partition.in_flight = state.in_flight;
         partition.parked = state.parked;
         const Ownership& ownership = group.ownership.at(state.partition.value);
@@ -318,8 +321,7 @@ std::optional<TopicStatus> StatusReporter::topic(const std::string& name) const 
     const SlowestFloors floors = slowest_floors(sources_, *topic);
     for (PartitionStatus& partition : status.partitions) {
         if (partition.last_seq)
-            partition.depth = std::min(floors.depth(partition.partition, *partition.last_seq),
-                                       partition.kept_count());
+            partition.depth = partition.count_after(floors.floor_of(partition.partition));
     }
     return status;
 }

@@ -37,6 +37,7 @@ struct StatusSources {
     const LogTrimmer* trimmer = nullptr;
     const Journal* journal = nullptr;
     const DiskMonitor* disk = nullptr;
+    const MemoryAccount* memory = nullptr;
 };
 
 class StatusReporter final : public AdminState {

@@ -127,12 +127,11 @@ class Restore {
         return close_log(fiber);
     }
 
-    Result<void> finish(Fiber& fiber, BackupManifest manifest,
-                        std::optional<std::uint32_t> skipped_topic_count) {
+    Result<void> finish(Fiber& fiber, BackupManifest manifest, const RestoreOptions& options) {
         // The gap goes into the cluster id, so that nodes with different gaps refuse each other. The sign tells the two kinds apart.
-        if (skipped_topic_count) {
+        if (options.skipped_topic_count) {
             manifest.backup_id +=
-                MORTAR_TRY(skip_topic_ids(fiber, manifest.catalog, *skipped_topic_count));
+                MORTAR_TRY(skip_topic_ids(fiber, manifest.catalog, *options.skipped_topic_count));
         } else {
             manifest.backup_id -=
                 skip_likely_topic_ids(fiber, env_, manifest.catalog, config_.peers.size() <= 1);
@@ -148,10 +147,11 @@ class Restore {
         if (manifest.catalog.features().kafka_leader_epochs)
             manifest.leader_epoch.value +=
                 (LEADER_EPOCH_MAX - manifest.leader_epoch.value) / peer::RESTORE_SKIPPED_SHARE;
-        const NodeIdentity identity{
-            config_.node_id,
-            peer::provisional_cluster_id(manifest.backup_id, manifest.leader_epoch), false,
-            manifest.catalog.format()};
+        peer::ClusterId cluster_id =
+            peer::provisional_cluster_id(manifest.backup_id, manifest.leader_epoch);
+        if (manifest.catalog.features().stored_batches && !options.reuses_positions)
+            cluster_id = peer::with_skipped_positions(cluster_id);
+        const NodeIdentity identity{config_.node_id, cluster_id, false, manifest.catalog.format()};
         // All nodes hold the same logs, as if the backup's leader had installed them.
         MORTAR_TRY(save_promise(fiber, disk_,
                                 {config_.node_id,
@@ -226,7 +226,7 @@ class Restore {
 
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
                          const std::function<Result<void>(const Contents&)>& on_progress,
-                         std::optional<std::uint32_t> skipped_topic_count) {
+                         const RestoreOptions& options) {
     MORTAR_TRY(env.disk.make_folders(fiber, ""));
     const Result<std::unique_ptr<DiskLock>> lock = env.disk.lock(fiber, "LOCK");
     if (lock.is(ErrorCode::LOCKED))
@@ -242,8 +242,7 @@ Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Sou
     };
     Result<Contents> contents = read_archive(fiber, source, visit);
     const Result<void> finished =
-        contents.ok() ? directory.finish(fiber, contents->manifest(), skipped_topic_count)
-                      : contents.error();
+        contents.ok() ? directory.finish(fiber, contents->manifest(), options) : contents.error();
     if (finished.ok()) return contents;
     if (const Result<void> undone = directory.undo(fiber); !undone.ok())
         env.log.warn("restore_not_undone", {{"reason", undone.error().to_string()}});

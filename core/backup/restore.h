@@ -13,10 +13,16 @@
 
 namespace mortar::backup {
 
+struct RestoreOptions {
+    // Replaces the usual gap of topic_id_gap.h.
+    std::optional<std::uint32_t> skipped_topic_count = std::nullopt;
+    // New messages get the sequences of those that came after the backup. Before storage format 4 they always do.
+    bool reuses_positions = false;
+};
+
 // env's disk is the data directory. on_progress may be null; its error ends the restore.
-// skipped_topic_count: replaces the usual gap of topic_id_gap.h.
 Result<Contents> restore(Fiber& fiber, Env& env, const Config& config, const Source& source,
                          const std::function<Result<void>(const Contents&)>& on_progress = nullptr,
-                         std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
+                         const RestoreOptions& options = {});
 
 }  // namespace mortar::backup

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "core/env/clock.h"
+#include "core/fiber/quota.h"
 
 namespace mortar {
 
@@ -16,6 +17,9 @@ struct CompactionOptions {
     std::uint64_t excess_bytes_max = 32U << 20;  // of all partitions; more slows their producers
     Duration grace = seconds(30);  // the age below which messages stay, unless the topic lowers it
     Duration interval = seconds(1);  // between two checks of a partition
+    // The node's. Without them, only key_map_bytes limits the memory.
+    std::shared_ptr<MemoryAccount> memory = nullptr;
+    std::shared_ptr<Quota> codec_memory = nullptr;
 };
 
 }  // namespace mortar

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/batch/expansion.h"
 #include "core/batch/native_batch.h"
 #include "core/read/stored_reader.h"
 
@@ -17,11 +18,27 @@ constexpr Duration READ_KIB_COST = nanoseconds(400);
 constexpr Duration WRITTEN_KIB_COST = microseconds(2);
 // This part of the key maps' memory is left for a pass that interrupts another.
 constexpr std::uint64_t SPARE_MAP_DIVISOR = 16;
+constexpr std::uint64_t KEY_MAP_BYTES_MIN = 8U << 20;
+constexpr std::uint64_t KEY_MEMORY_BYTES_MAX = 80;  // just after its table has grown
+// A pass is slow, so it holds the memory that producers wait for only for the largest windows.
+constexpr std::uint64_t UNCLAIMED_CODEC_BYTES_MAX = 16U << 20;
 
 std::uint64_t key_map_budget(const CompactionParts& parts) {
     const std::uint64_t total = parts.options.key_map_bytes;
     const std::uint64_t spare = total / SPARE_MAP_DIVISOR;
-    return total - std::clamp(parts.stats.key_map_bytes, spare, total - spare);
+    const std::uint64_t own = total - std::clamp(parts.stats.key_map_bytes, spare, total - spare);
+    if (parts.options.memory == nullptr) return own;
+    // A smaller map only needs more passes, so half of what is free stays for the traffic.
+    return std::min(own, std::max(parts.options.memory->free_bytes() / 2, KEY_MAP_BYTES_MIN));
+}
+
+MemoryCharge reserve_key_map(const CompactionParts& parts, const PassPlan& plan) {
+    const std::uint64_t budget = key_map_budget(parts);
+    const std::uint64_t key_count =
+        std::min(sequence_distance(plan.state.log_through, plan.limit), budget);
+    MemoryCharge charge(parts.options.memory, MemoryUse::KEY_MAP);
+    charge.set(std::min(budget, KEY_MAP_BYTES_MIN + key_count * KEY_MEMORY_BYTES_MAX));
+    return charge;
 }
 
 ChunkHead first_head_of(const PassPlan& plan) {
@@ -58,7 +75,8 @@ CompactionPass::CompactionPass(const Tools& tools, PassPlan plan, const Hash128&
       plan_(std::move(plan)),
       other_map_bytes_(parts_.stats.key_map_bytes),
       scanner_(secret, tools.codecs),
-      keys_(key_map_budget(parts_), sequence_distance(plan_.state.log_through, plan_.limit)),
+      map_memory_(reserve_key_map(parts_, plan_)),
+      keys_(map_memory_.bytes(), sequence_distance(plan_.state.log_through, plan_.limit)),
       filter_(tools.codecs),
       head_(first_head_of(plan_)),
       chunk_(head_.first) {}
@@ -86,7 +104,7 @@ Result<CompactionPass::Outcome> CompactionPass::map_keys(Fiber& fiber) {
         if (batch.records.empty()) return Outcome::REACHED_LIMIT;
         for (const Record& record : batch.records) {
             if (record.last() > plan_.limit) return Outcome::REACHED_LIMIT;
-            if (!MORTAR_TRY(map_record(record))) return Outcome::MAP_FILLED;
+            if (!MORTAR_TRY(map_record(fiber, record))) return Outcome::MAP_FILLED;
             head_.pass_end = record.last();
             covered_bytes_ += record_bytes(record);
         }
@@ -95,7 +113,9 @@ Result<CompactionPass::Outcome> CompactionPass::map_keys(Fiber& fiber) {
 
 // The first record must fit, or no pass would ever get beyond it. The keys of a record that fits only in part may stay in the
 // map: its messages are as stable as the others.
-Result<bool> CompactionPass::map_record(const Record& record) {
+Result<bool> CompactionPass::map_record(Fiber& fiber, const Record& record) {
+    std::optional<Quota::Claim> memory;
+    MORTAR_TRY(claim_codec_memory(fiber, record, memory));
     const KeyMap::Budget budget = keys_.empty() ? KeyMap::Budget::EXCEED : KeyMap::Budget::KEEP;
     bool fits = true;
     const auto put = [&](std::span<const ScannedMessage> messages) {
@@ -106,7 +126,18 @@ Result<bool> CompactionPass::map_record(const Record& record) {
     };
     MORTAR_TRY(scanner_.scan(yielder_, record, std::cref(put)));
     parts_.stats.key_map_bytes = other_map_bytes_ + keys_.memory_bytes();
+    map_memory_.set(std::max(map_memory_.bytes(), keys_.memory_bytes()));
     return fits;
+}
+
+Result<void> CompactionPass::claim_codec_memory(Fiber& fiber, const Record& record,
+                                                std::optional<Quota::Claim>& claim) {
+    if (record.kind != RecordKind::KAFKA_BATCH) return {};
+    const std::uint64_t bytes = BatchExpander::memory_for(record);
+    if (bytes <= UNCLAIMED_CODEC_BYTES_MAX) return {};
+    MORTAR_TRY(claim.emplace(parts_.options.codec_memory, bytes).wait(fiber));
+    pace_.resume();
+    return {};
 }
 
 Result<void> CompactionPass::copy_survivors(Fiber& fiber) {
@@ -129,6 +160,8 @@ Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
     Sequence last_tombstone;
     std::uint64_t tombstone_count = 0;
     kept_.clear();
+    std::optional<Quota::Claim> memory;
+    MORTAR_TRY(claim_codec_memory(fiber, record, memory));
     MORTAR_TRY(scanner_.scan(yielder_, record, [&](std::span<const ScannedMessage> messages) {
         prefetch(messages);
         for (const ScannedMessage& message : messages) {
@@ -140,6 +173,7 @@ Result<void> CompactionPass::copy_record(Fiber& fiber, const Record& record) {
         }
     }));
     const std::span<const Record> survivors = MORTAR_TRY(filter_.filter(yielder_, record, kept_));
+    memory.reset();
 
     const bool overflows =
         chunk_.bytes() > 0 && !survivors.empty() &&

@@ -51,7 +51,10 @@ class CompactionPass {
 
   private:
     Result<Outcome> map_keys(Fiber& fiber);
-    Result<bool> map_record(const Record& record);
+    Result<bool> map_record(Fiber& fiber, const Record& record);
+    // For as long as the record is being decompressed.
+    Result<void> claim_codec_memory(Fiber& fiber, const Record& record,
+                                    std::optional<Quota::Claim>& claim);
     Result<void> copy_survivors(Fiber& fiber);
     Result<void> copy_record(Fiber& fiber, const Record& record);
     bool survives(const ScannedMessage& message) const;
@@ -69,6 +72,7 @@ class CompactionPass {
     std::uint64_t other_map_bytes_;  // of the pass that this one interrupts
     Yielder yielder_;
     KeyScanner scanner_;
+    MemoryCharge map_memory_;  // all that the map may grow to
     KeyMap keys_;
     KeptMessages kept_;
     RecordFilter filter_;

@@ -26,17 +26,16 @@ MonoTime ms_before(MonoTime time, std::uint64_t age_ms) {
     return time - milliseconds(static_cast<std::int64_t>(age_ms));
 }
 
-std::uint64_t bytes_between(const PartitionLog& log, Sequence after, Sequence through) {
+std::uint64_t bytes_between(const Partition& partition, Sequence after, Sequence through) {
     __extension__ using Wide = unsigned __int128;
     std::uint64_t bytes = 0;
-    Sequence before = log.trimmed().last;
-    for (const SegmentExtent& segment : log.extents()) {
-        const Sequence low = std::max(before, after);
-        const Sequence high = std::min(segment.last, through);
-        if (low < high) {
-            bytes +=
-                static_cast<std::uint64_t>(Wide{segment.size_bytes} * sequence_distance(low, high) /
-                                           sequence_distance(before, segment.last));
+    Sequence before = partition.trimmed().last;
+    for (const SegmentExtent& segment : partition.log().extents()) {
+        const std::uint64_t count =
+            partition.used_between(std::max(before, after), std::min(segment.last, through));
+        if (count > 0) {
+            bytes += static_cast<std::uint64_t>(Wide{segment.size_bytes} * count /
+                                                partition.used_between(before, segment.last));
         }
         before = segment.last;
     }
@@ -113,8 +112,8 @@ std::uint64_t excess_backlog_bytes(const CompactionParts& parts, const Topic& to
 }
 
 std::uint64_t dirty_bytes_of(const Topic& topic, const Partition& partition, Sequence through) {
-    return bytes_between(partition.log(),
-                         topic.log_trimmed_through(partition.key().partition.value), through);
+    return bytes_between(partition, topic.log_trimmed_through(partition.key().partition.value),
+                         through);
 }
 
 std::uint64_t clean_bytes_of(const CompactionParts& parts, const Topic& topic,
@@ -126,7 +125,7 @@ std::uint64_t clean_bytes_of(const CompactionParts& parts, const Topic& topic,
     if (state.pass == 0 || chunks == nullptr) return state.pass_bytes;
     const Sequence trimmed = companion->retention.trimmed_through(index.value);
     return trimmed == state.pass_after ? state.pass_bytes
-                                       : bytes_between(chunks->log(), trimmed, state.pass_last);
+                                       : bytes_between(*chunks, trimmed, state.pass_last);
 }
 
 }  // namespace mortar

@@ -138,6 +138,8 @@ class Delivery {
         std::uint64_t expired = 0;
         std::uint64_t skipped = 0;
         bool is_offline = false;  // last_seq is then only the end that this node's copy claims
+        std::uint64_t jumped_above_floor = 0;  // sequences of jumps, up to last_known
+        std::uint64_t jumped_unsent = 0;       // those of them from next_first on
 
         // A copy that is offline or not open may lack messages that the group was already sent.
         Sequence last_known() const {

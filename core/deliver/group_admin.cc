@@ -34,8 +34,8 @@ Result<wire::GroupDescription> GroupAdmin::describe(Fiber& fiber, const wire::De
                                   {}};
     for (const Delivery::PartitionState& state : store_.group_state(group.group_id)) {
         const Sequence last = state.last_known();
-        const std::uint64_t lag =
-            sequence_distance(state.ack_floor, last) - state.settled_above_floor;
+        const std::uint64_t lag = sequence_distance(state.ack_floor, last) -
+                                  state.settled_above_floor - state.jumped_unsent;
         result.partitions.push_back({state.ack_floor.next(), last, lag, state.in_flight,
                                      group.ownership[state.partition.value].owner});
     }

@@ -200,9 +200,25 @@ void GroupPartition::park(Sequence sequence) {
     write(event_of(LedgerEventType::PARKED, sequence), Pending::PARK, Reply());
 }
 
-std::uint64_t GroupPartition::expire_through(Sequence through, const Features& features) {
+std::uint64_t GroupPartition::expire_through(Sequence through, const Features& features,
+                                             const SequenceJumps& jumps) {
     if (has_ended_ || is_read_only()) return 0;
     floor_before_expiry_ = committed_floor();
+    std::uint64_t mark = 0;
+    // No message is lost with a jump, so it is skipped.
+    for (const SequenceJumps::Jump& jump : jumps.all()) {
+        const Sequence end = std::min(jump.last, through).next();
+        if (end <= std::max(jump.first, book_.next_first())) continue;
+        write_expiry(Sequence(jump.first.value - 1), features);
+        for (const auto& [first, count] : book_.skip(book_.next_first(), end))
+            mark = write_skip(first, count);
+    }
+    mark = std::max(mark, write_expiry(through, features));
+    if (mark != 0) tell_ready();
+    return mark;
+}
+
+std::uint64_t GroupPartition::write_expiry(Sequence through, const Features& features) {
     std::uint64_t mark = 0;
     for (const auto& [first, count] : book_.drop_through(through, features.stored_batches)) {
         MORTAR_SOMETIMES(true, "retention: unsettled messages expire");
@@ -215,7 +231,6 @@ std::uint64_t GroupPartition::expire_through(Sequence through, const Features& f
         ++expiring_count_;
         mark = write(event, Pending::EXPIRE, Reply());
     }
-    if (mark != 0) tell_ready();
     return mark;
 }
 
@@ -232,13 +247,13 @@ void GroupPartition::skip_dying(Sequence sequence) {
     tell_ready();  // the limit of unsettled messages may have held others back
 }
 
-void GroupPartition::write_skip(Sequence first, std::uint64_t count) {
+std::uint64_t GroupPartition::write_skip(Sequence first, std::uint64_t count) {
     failure_times_.erase(failure_times_.lower_bound(first),
                          failure_times_.lower_bound(first.plus(count)));
     LedgerEvent event = event_of(LedgerEventType::SKIP, first);
     event.count = count;
     skipping_.insert(first);
-    write(event, Pending::SKIP, Reply());
+    return write(event, Pending::SKIP, Reply());
 }
 
 Sequence GroupPartition::committed_floor() const {

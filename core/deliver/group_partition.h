@@ -17,6 +17,7 @@
 #include "core/base/features.h"
 #include "core/deliver/redelivery.h"
 #include "core/ledger/ledger.h"
+#include "core/partition/sequence_jumps.h"
 #include "core/wire/outbox.h"
 
 namespace mortar {
@@ -90,7 +91,8 @@ class GroupPartition final : public Ledger::Writer {
     void park(Sequence sequence);
     void postpone_burial(Sequence sequence, MonoTime until);
     // See DeliveryBook::drop_through. Returns the mark of the last event; 0 if nothing expired.
-    std::uint64_t expire_through(Sequence through, const Features& features);
+    std::uint64_t expire_through(Sequence through, const Features& features,
+                                 const SequenceJumps& jumps);
     // See DeliveryBook::skip and skip_dying. A gap that the group has not reached is ignored.
     void skip(Sequence from, Sequence end);
     void skip_dying(Sequence sequence);
@@ -122,7 +124,8 @@ class GroupPartition final : public Ledger::Writer {
 
     LedgerEvent event_of(LedgerEventType type, Sequence sequence) const;
     std::uint64_t write(const LedgerEvent& event, Pending what, Reply reply);
-    void write_skip(Sequence first, std::uint64_t count);
+    std::uint64_t write_expiry(Sequence through, const Features& features);
+    std::uint64_t write_skip(Sequence first, std::uint64_t count);
     void tell_dying();
     void on_timer();
     void wait_for_commit(std::uint64_t mark, Pending what, Sequence sequence, Reply reply);

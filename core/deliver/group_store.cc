@@ -310,6 +310,12 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
         state.parked = book.counts().parked;
         state.expired = book.counts().expired;
         state.skipped = book.counts().skipped;
+        if (source != nullptr) {
+            const Sequence last = state.last_known();
+            state.jumped_above_floor = source->jumps().jumped_between(state.ack_floor, last);
+            state.jumped_unsent =
+                source->jumps().jumped_between(Sequence(state.next_first.value - 1), last);
+        }
         states.push_back(state);
     }
     return states;
@@ -329,6 +335,11 @@ void GroupStore::add_totals(const GroupProgress& group, GroupTotals& totals) con
         const DeliveryBook& book = group.partition(partition).book();
         totals.add(book, book.start_after(),
                    stored == nullptr ? Sequence(0) : stored->commit_seq());
+        if (stored == nullptr) continue;
+        const std::uint64_t jumped = stored->jumps().jumped_between(
+            Sequence(book.next_first().value - 1), stored->commit_seq());
+        totals.not_yet_settled -= jumped;
+        totals.skipped += jumped;
     }
 }
 

@@ -9,8 +9,8 @@ Quota::Claim::Claim(std::shared_ptr<Quota> quota, std::uint64_t amount,
                     std::function<void()> on_granted)
     : quota_(std::move(quota)), requested_(amount), on_granted_(std::move(on_granted)) {
     if (quota_ == nullptr) return;
-    if (quota_->waiting_.empty() && this->amount() <= quota_->total_ - quota_->used_) {
-        quota_->used_ += this->amount();
+    if (quota_->waiting_.empty() && quota_->fits(*this)) {
+        quota_->grant(*this);
         return;
     }
     queue_ = &quota_->waiting_;
@@ -21,6 +21,7 @@ Quota::Claim::~Claim() {
     if (quota_ == nullptr) return;
     if (is_granted()) {
         quota_->used_ -= amount();
+        quota_->charge_.set(quota_->charge_.bytes() - requested_ * quota_->unit_bytes_);
     } else {
         queue_->erase(place_);
     }
@@ -44,14 +45,24 @@ void Quota::Claim::give_way() {
     quota_->grant_waiting();
 }
 
+bool Quota::fits(const Claim& claim) const {
+    return claim.amount() <= total_ - used_ &&
+           (used_ == 0 || claim.requested_ * unit_bytes_ <= charge_.room(total_ * unit_bytes_));
+}
+
+void Quota::grant(const Claim& claim) {
+    used_ += claim.amount();
+    charge_.set(charge_.bytes() + claim.requested_ * unit_bytes_);
+}
+
 void Quota::grant_waiting() {
     while (true) {
         std::list<Claim*>& queue = waiting_.empty() ? giving_way_ : waiting_;
-        if (queue.empty() || queue.front()->amount() > total_ - used_) return;
+        if (queue.empty() || !fits(*queue.front())) return;
         Claim& claim = *queue.front();
         queue.pop_front();
         claim.queue_ = nullptr;
-        used_ += claim.amount();
+        grant(claim);
         claim.granted_.notify_all();
         if (claim.on_granted_) claim.on_granted_();
     }

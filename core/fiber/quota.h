@@ -3,6 +3,7 @@
 // Errors:    wait: TIMED_OUT, CANCELLED. The claim keeps its place.
 // Suspends:  wait.
 // Invariant: granted amounts never exceed the total. Claims are granted in order of arrival, except after give_way.
+//            With a charge on the node's account, a claim also waits for room there, unless it would be the only one.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +11,7 @@
 #include <list>
 #include <memory>
 
+#include "core/base/memory_account.h"
 #include "core/fiber/event.h"
 
 namespace mortar {
@@ -44,13 +46,19 @@ class Quota {
         Event granted_;
     };
 
-    explicit Quota(std::uint64_t total) : total_(total) {}
+    // unit_bytes: what an amount of 1 costs.
+    explicit Quota(std::uint64_t total, MemoryCharge charge = {}, std::uint64_t unit_bytes = 1)
+        : total_(total), charge_(std::move(charge)), unit_bytes_(unit_bytes) {}
     std::uint64_t used() const { return used_; }
 
   private:
+    bool fits(const Claim& claim) const;
+    void grant(const Claim& claim);
     void grant_waiting();
 
     std::uint64_t total_;
+    MemoryCharge charge_;  // for what the granted claims have requested
+    std::uint64_t unit_bytes_;
     std::uint64_t used_ = 0;
     std::list<Claim*> waiting_;
     std::list<Claim*> giving_way_;

@@ -12,7 +12,9 @@
 namespace mortar {
 
 struct ConnectionBudgets {
-    explicit ConnectionBudgets(std::size_t outbox_bytes_max) : outbox_budget(outbox_bytes_max) {}
+    explicit ConnectionBudgets(std::size_t outbox_bytes_max,
+                               std::shared_ptr<MemoryAccount> memory = nullptr)
+        : outbox_budget(outbox_bytes_max, {std::move(memory), MemoryUse::TRAFFIC}) {}
 
     bool is_full() const { return connection_count >= connection_count_max; }
     // Returns the connection's id. Ids begin at 1, in the order of arrival.

@@ -622,11 +622,11 @@ constexpr Key KEYS[] = {
         "1..5256000, or 0 for ever",
         "0..5256000", 0, 5'256'000),
     number_key<&Config::memory_max_bytes>(
-        "memory_max_bytes", "memory for receiving, storing and delivering messages, 512 MiB..1 TiB",
+        "memory_max_bytes", "the memory that the broker may use, 512 MiB..1 TiB",
         "536870912..1099511627776", MEMORY_BYTES_MIN, MEMORY_BYTES_MAX),
     number_key<&Config::compaction_memory_bytes>(
         "compaction_memory_bytes",
-        "memory for the keys of a compaction pass; 0 derives it from memory_max_bytes",
+        "the part of memory_max_bytes that the keys of a compaction pass may take; 0 derives it",
         "0..68719476736", 0, std::uint64_t{64} << 30),
     number_key<&Config::metadata_snapshot_records>(
         "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
@@ -678,6 +678,10 @@ constexpr Key KEYS[] = {
     number_key<&Config::kafka_transactional_id_expiration_ms>(
         "kafka_transactional_id_expiration_ms",
         "an unused transactional id is deleted after this time, 1000..2147483647",
+        "1000..2147483647", 1000, INT32_MAX),
+    number_key<&Config::kafka_producer_id_expiration_ms>(
+        "kafka_producer_id_expiration_ms",
+        "a partition forgets an idle Kafka producer after this time, 1000..2147483647",
         "1000..2147483647", 1000, INT32_MAX),
     plain_key<take_kafka_client_auth>(
         "kafka_client_auth",

@@ -15,6 +15,9 @@ namespace {
 constexpr std::uint64_t FIXED_MEMORY_BYTES = std::uint64_t{256} << 20;
 // The rest is divided into shares, which are 64 MiB by default.
 constexpr std::uint64_t MEMORY_SHARE_COUNT = 28;
+// The limits for state grow with the memory beyond this.
+constexpr std::uint64_t STATELESS_MEMORY_BYTES = std::uint64_t{384} << 20;
+constexpr std::uint64_t PRODUCER_BYTES_MIN = std::uint64_t{64} << 20;
 constexpr std::uint64_t LARGEST_FRAME_BYTES = wire::LENGTH_BYTES + wire::MAX_FRAME_LEN;
 
 }  // namespace
@@ -33,8 +36,14 @@ MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
     budgets.large_message_bytes = 4 * share;
     budgets.full_read_count = share / wire::READ_BYTES_MAX;
     budgets.message_cache_bytes = std::max(share / 2, LARGEST_FRAME_BYTES);
-    budgets.kafka_group_bytes = share / 2;
+    budgets.kafka_work_bytes = share / 2;
+    budgets.codec_bytes = share + budgets.message_cache_bytes;
     budgets.key_map_bytes = 4 * share;
+    budgets.reserved_bytes = FIXED_MEMORY_BYTES + budgets.unflushed_bytes +
+                             budgets.tail_cache_bytes + 3 * budgets.journal_file_bytes +
+                             budgets.full_read_count * wire::READ_BYTES_MAX;
+    const std::uint64_t state_share = (memory_max_bytes - STATELESS_MEMORY_BYTES) / 32;
+    budgets.state = {15 * state_share, 3 * state_share, PRODUCER_BYTES_MIN + 2 * state_share};
     return budgets;
 }
 

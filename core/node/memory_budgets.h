@@ -1,4 +1,5 @@
-// How the setting memory_max_bytes is divided among the parts of a node that hold messages.
+// How the setting memory_max_bytes is divided among the parts of a node. The limits for traffic add up to more than the
+// state may leave, so their holders also need room in the MemoryAccount.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +20,18 @@ struct MemoryBudgets {
     std::uint64_t large_message_bytes = 0;
     std::uint64_t full_read_count = 0;
     std::uint64_t message_cache_bytes = 0;
-    std::uint64_t kafka_group_bytes = 0;  // their offsets and members together may take twice this
-    std::uint64_t key_map_bytes = 0;      // of compaction
+    std::uint64_t kafka_work_bytes = 0;  // the unit of the limits for Kafka's requests
+    std::uint64_t codec_bytes = 0;
+    std::uint64_t key_map_bytes = 0;  // of compaction
+    // For what does not charge the account itself. It includes the logs' budgets and the READ results.
+    std::uint64_t reserved_bytes = 0;
+
+    struct State {
+        std::uint64_t kafka_group_bytes = 0;
+        std::uint64_t transactional_id_bytes = 0;
+        std::uint64_t kafka_producer_bytes = 0;
+    };
+    State state;
 };
 
 // memory_max_bytes is at least MEMORY_BYTES_MIN.

@@ -3,12 +3,12 @@
 //            new generation. A record's producer_seq holds the generation in its top 16 bits, and below them counts from 1
 //            without wrapping, so that it ascends like that of any other producer.
 //            The marker of a transaction may begin a new generation.
-// Owns:      its state, which is a pure function of the records that were fed, in log order.
+// Owns:      its state, which is a pure function of the records that were fed, in log order, until forget_idle is called.
 #pragma once
 
-#include <list>
+#include <array>
+#include <memory>
 #include <optional>
-#include <unordered_map>
 #include <vector>
 
 #include "core/batch/batch_mark.h"
@@ -54,7 +54,12 @@ class BatchWindows {
         HEAD_BYTES + BATCH_PRODUCER_COUNT_MAX * (PRODUCER_BYTES + BATCH_WINDOW_COUNT * BATCH_BYTES);
 
     BatchVerdict check(const BatchOrigin& origin, std::uint32_t count) const;
-    bool knows(ProducerId producer_id) const { return by_id_.contains(producer_id); }
+    bool knows(ProducerId producer_id) const { return find(producer_id) != nullptr; }
+    std::size_t producer_count() const { return producers_.size(); }
+    std::size_t memory_bytes() const;
+    // Forgets the producers that have no batch after this sequence and no open transaction. Each is then like one that has never
+    // written here, so its next batch is taken only when no earlier one can follow.
+    void forget_idle(Sequence through, const TransactionIndex& transactions);
     struct Progress {
         ProducerId producer_id;
         std::uint16_t generation = 0;
@@ -88,20 +93,39 @@ class BatchWindows {
         Sequence last;
         std::uint32_t count = 0;
     };
+    // Oldest first, all of one generation.
+    struct Batches {
+        std::array<Batch, BATCH_WINDOW_COUNT> all;
+        std::size_t count = 0;
+
+        const Batch* begin() const { return all.data(); }
+        const Batch* end() const { return all.data() + count; }
+        std::size_t count_through(Sequence last) const;
+        void encode(ByteWriter& writer, std::size_t first_count, WindowEncoding encoding) const;
+        Batch decode_next(ByteReader& reader, WindowEncoding encoding) const;
+    };
+    using OlderBatches = std::array<Batch, BATCH_WINDOW_COUNT - 1>;
+    // A node can hold millions, most of which have written a single batch.
     struct Producer {
         ProducerId producer_id;
-        std::vector<Batch> batches;  // oldest first, all of one generation
+        Batch newest = {};
+        std::unique_ptr<OlderBatches> older = nullptr;
+        std::uint32_t touched = 0;  // orders the producers by their last appends
         std::uint16_t marker_generation = 0;
+        std::uint8_t older_count = 0;
 
-        std::size_t batches_through(Sequence last) const;
-        void encode_batches(ByteWriter& writer, std::size_t count, WindowEncoding encoding) const;
-        Batch decode_next_batch(ByteReader& reader, WindowEncoding encoding) const;
+        Batches batches() const;
     };
+    const Producer* find(ProducerId producer_id) const;
     Producer& touch(ProducerId producer_id);
+    void set_batches(Producer& producer, const Batches& batches);
     void forget_oldest(const TransactionIndex& transactions);
+    // Indexes into producers_. The first appended longest ago.
+    std::vector<std::uint32_t> by_last_append() const;
 
-    std::list<Producer> producers_;  // front: appended longest ago
-    std::unordered_map<ProducerId, std::list<Producer>::iterator> by_id_;
+    std::vector<Producer> producers_;  // by id
+    std::uint32_t last_touched_ = 0;
+    std::size_t older_block_count_ = 0;
     // An unknown producer with a higher id has never written here, so it must start at 0, unless it resumes.
     ProducerId highest_forgotten_;
     std::optional<Sequence> unfinished_from_;

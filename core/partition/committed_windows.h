@@ -19,6 +19,7 @@ class CommittedWindows {
     void on_appended(const WindowUpdate& update);
     // Returns the windows as of this sequence, or null if they hold a later record.
     const ProducerWindows* advance(Sequence committed);
+    BatchWindows& batches() { return windows_.batches(); }
 
   private:
     ProducerWindows windows_;

@@ -14,6 +14,8 @@ struct LeaderTerm {
     bool has_peers = false;
     // Without the lease nothing may be served, because another leader may know better.
     std::function<Result<void>()> check_lease = [] { return Result<void>(); };
+    // After a restore, a partition whose last record is of this epoch or an earlier one may have lost later ones. 0 without.
+    LeaderEpoch restored_epoch = {};
 };
 
 }  // namespace mortar

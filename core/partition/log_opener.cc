@@ -32,6 +32,9 @@ Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSyn
         opened.windows = std::move(windows->windows);
         opened.spans = std::move(windows->spans);
         opened.known_committed = std::max(opened.known_committed, windows->known_committed);
+        // Without them, lags are only too high. A log that the read finds corrupt or failed reports that itself.
+        if (Result<SequenceJumps> jumps = SequenceJumps::find(fiber, *opened.log); jumps.ok())
+            opened.jumps = std::move(*jumps);
     } else if (!opened.log->faulty_from().has_value()) {
         // Reading replayed records may need their write-back. Its disk error is the cause, and must not stop the node.
         if (const std::optional<Error> failure = opened.log->failure();

@@ -75,6 +75,7 @@ Partition::Partition(const Parts& parts, PartitionKey key, OpenedLog opened)
       state_(State::OPEN),
       log_(std::move(opened.log)),
       windows_(std::move(opened.windows)),
+      jumps_(std::move(opened.jumps)),
       uncommitted_spans_(std::move(opened.spans)) {
     adopt_log(opened.known_committed);
 }
@@ -87,7 +88,9 @@ Partition::Partition(const Parts& parts, PartitionKey key,
     parts_.replacer.reopen_later(key_);
 }
 
-Partition::~Partition() = default;
+Partition::~Partition() {
+    parts_.producer_memory.set(parts_.producer_memory.bytes() - counted_producer_bytes_);
+}
 
 void Partition::check_invariants() const {
     MORTAR_ASSERT(!awaits_reopening() || is_closed());
@@ -99,6 +102,7 @@ void Partition::adopt_log(Sequence known_committed) {
     MORTAR_ASSERT(state_ == State::OPEN && quarantine_ == Quarantine::NONE);
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
     tally_ = RecordTally(log_->last_sequence());
+    count_producers();
     raise_commit_floor(known_committed);
     log_->set_on_flushed([this] { on_log_event(); });
     log_->set_before_checkpoint(
@@ -160,6 +164,7 @@ void Partition::take_log(OpenedLog opened) {
     replace_windows(std::move(opened.windows));
     uncommitted_batches_.on_truncated(log_->last_sequence());
     uncommitted_spans_ = std::move(opened.spans);
+    jumps_ = std::move(opened.jumps);
     event_times_ = {};  // a repair may have replaced diverged records
     adopt_log(opened.known_committed);
     count_unflushed(log_->unflushed_bytes());
@@ -209,20 +214,61 @@ void Partition::feed_windows(const Record& record, Sequence sequence) {
     const WindowUpdate update(record, sequence);
     windows_.apply(update);
     if (committed_windows_ != nullptr) committed_windows_->on_appended(update);
+    count_producers();
 }
 
 void Partition::replace_windows(ProducerWindows windows) {
     windows_ = std::move(windows);
     if (committed_windows_ != nullptr) *committed_windows_ = {windows_, log_->last_sequence()};
+    count_producers();
 }
 
 const ProducerWindows* Partition::committed_windows() {
     if (committed_windows_ == nullptr) {
         // A truncation shortens the log before it replaces the windows.
         if (hurry_count_ > 0) return nullptr;
+        if (has_many_producers() && commit_seq() == log_->last_sequence()) return &windows_;
         committed_windows_ = std::make_unique<CommittedWindows>(windows_, log_->last_sequence());
+        count_producers();
     }
-    return committed_windows_->advance(commit_seq());
+    const ProducerWindows* windows = committed_windows_->advance(commit_seq());
+    are_committed_windows_awaited_ = windows == nullptr;
+    return windows;
+}
+
+void Partition::prepare_committed_windows() {
+    if (committed_windows_ != nullptr || has_many_producers()) return;
+    committed_windows();
+    are_committed_windows_awaited_ = false;
+}
+
+void Partition::release_committed_windows() {
+    if (!has_many_producers() || are_committed_windows_awaited_) return;
+    committed_windows_.reset();
+    count_producers();
+}
+
+bool Partition::has_many_producers() const {
+    constexpr std::size_t MANY_PRODUCERS = 256;
+    return windows_.batches().producer_count() >= MANY_PRODUCERS;
+}
+
+void Partition::forget_idle_producers(MonoTime since) {
+    if (windows_.batches().producer_count() == 0) return;
+    const Sequence through = std::min(arrivals_.present_at(since), commit_seq());
+    if (committed_windows_ != nullptr)
+        committed_windows_->batches().forget_idle(through, transactions());
+    windows_.batches().forget_idle(through, transactions());
+    count_producers();
+}
+
+void Partition::count_producers() {
+    const std::uint64_t bytes =
+        windows_.batches().memory_bytes() +
+        (committed_windows_ == nullptr ? 0 : committed_windows_->batches().memory_bytes());
+    const std::uint64_t counted = std::exchange(counted_producer_bytes_, bytes);
+    if (bytes != counted)
+        parts_.producer_memory.set(parts_.producer_memory.bytes() + bytes - counted);
 }
 
 WindowEncoding Partition::stored_window_encoding() const {
@@ -364,6 +410,7 @@ void Partition::note_arrival(const Record& record, Sequence sequence, MonoTime n
     const Sequence trimmed = log_->trimmed().last;
     tally_.forget_through(trimmed);
     tally_.add(sequence.plus(record.span - 1), tallied_bytes(record));
+    jumps_.on_record(record, sequence);
     event_times_.forget_through(trimmed);
     event_times_.on_appended(record, sequence);
     arrivals_.add(sequence, message_bytes_of(record), now, record.span);
@@ -417,6 +464,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     replace_windows(std::move(kept.windows));
     arrivals_.on_truncated(keep_through);
     tally_.on_truncated(keep_through);
+    jumps_.on_truncated(keep_through);
     uncommitted_batches_.on_truncated(keep_through);
     uncommitted_spans_.on_truncated(keep_through);
     if (!is_uncertain()) quarantine_ = faulty_from() ? Quarantine::CORRUPT : Quarantine::NONE;

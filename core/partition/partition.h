@@ -17,6 +17,7 @@
 #include <string>
 #include <vector>
 
+#include "core/base/memory_account.h"
 #include "core/batch/marker.h"
 #include "core/env/env.h"
 #include "core/fiber/event.h"
@@ -25,6 +26,7 @@
 #include "core/partition/event_time_index.h"
 #include "core/partition/producer_window.h"
 #include "core/partition/record_tally.h"
+#include "core/partition/sequence_jumps.h"
 #include "core/partition/uncommitted_batches.h"
 #include "core/replica/replicated_log.h"
 
@@ -40,6 +42,7 @@ struct OpenedLog {
     ProducerWindows windows;
     Sequence known_committed;  // by its own files
     UncommittedBatches spans = {};
+    SequenceJumps jumps = {};
 };
 
 class Partition final : public ReplicatedLog {
@@ -92,6 +95,8 @@ class Partition final : public ReplicatedLog {
         Replacer& replacer;
         std::uint64_t& unflushed_bytes;  // of all logs; each partition keeps its share current
         const Journal* journal;          // knows the format of the data directory; may be null
+        MemoryCharge&
+            producer_memory;  // of all Kafka producers; each partition keeps its share current
     };
 
     // OPEN.
@@ -109,9 +114,15 @@ class Partition final : public ReplicatedLog {
     // For a call that suspends.
     std::shared_ptr<PartitionLog> shared_log() const { return log_; }
     const ProducerWindows& windows() const { return windows_; }
-    // As of commit_seq. They are kept from the first call on, and are null until what the log held then, or when it was last opened
-    // or truncated, is committed.
+    // As of commit_seq, and valid until the next suspension. A busy log needs a copy for that, which is kept from the first call on.
+    // It is null until what the log held then, or when it was last opened or truncated, is committed.
     const ProducerWindows* committed_windows();
+    // Starts the copy if it is small, so that the first trim need not wait.
+    void prepare_committed_windows();
+    // Drops the copy if it is large, unless the last call of committed_windows is still waiting for it.
+    void release_committed_windows();
+    // Those that have not written since then.
+    void forget_idle_producers(MonoTime since);
     // The newest that this node's data directory may hold.
     WindowEncoding stored_window_encoding() const;
     const Arrivals& arrivals() const { return arrivals_; }
@@ -119,6 +130,10 @@ class Partition final : public ReplicatedLog {
     // It starts at the end that the log had when it was last opened. Whoever reads earlier records may prepend them.
     const RecordTally& tally() const { return tally_; }
     void prepend_tally(const RecordTally& earlier) { tally_.prepend(earlier); }
+    const SequenceJumps& jumps() const { return jumps_; }
+    std::uint64_t used_between(Sequence after, Sequence through) const override {
+        return jumps_.used_between(after, through);
+    }
     EventTimeIndex& event_times() { return event_times_; }
     // Messages without a producer_id that came in this life.
     std::uint64_t non_idempotent_count() const { return non_idempotent_count_; }
@@ -249,6 +264,8 @@ class Partition final : public ReplicatedLog {
     void note_readable();
     void note_arrival(const Record& record, Sequence sequence, MonoTime now);
     void count_unflushed(std::uint64_t bytes);
+    void count_producers();
+    bool has_many_producers() const;
     void feed_windows(const Record& record, Sequence sequence);
     void replace_windows(ProducerWindows windows);
     Result<void> save_current_windows(Fiber& fiber, WindowSchedule& schedule);
@@ -265,8 +282,11 @@ class Partition final : public ReplicatedLog {
     std::shared_ptr<PartitionLog> log_;
     ProducerWindows windows_;
     std::unique_ptr<CommittedWindows> committed_windows_;
+    bool are_committed_windows_awaited_ = false;
+    std::uint64_t counted_producer_bytes_ = 0;
     Arrivals arrivals_;
     RecordTally tally_;
+    SequenceJumps jumps_;
     EventTimeIndex event_times_;
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;

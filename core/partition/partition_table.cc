@@ -46,7 +46,15 @@ PartitionTable::PartitionTable(Env& env, LogOptions options, PartitionHooks hook
       opener_(env, std::move(options), std::move(hooks.before_repair), std::move(open_log)),
       before_removal_(std::move(hooks.before_removal)),
       reopener_(env, opener_, topology_, [this](PartitionKey key) { return find(key); }),
-      parts_{env, *this, reopener_, unflushed_bytes_, opener_.options().journal} {}
+      parts_{env, *this, reopener_, unflushed_bytes_, opener_.options().journal, producer_memory_} {
+}
+
+bool PartitionTable::is_crowded(const Partition& partition) const {
+    // Small enough that the partitions below it cannot add much to the limit.
+    const std::uint64_t share_bytes =
+        opener_.options().shared.producer_bytes_max / 4 / std::max<std::size_t>(opened_count_, 1);
+    return are_producers_full() && partition.windows().batches().memory_bytes() > share_bytes;
+}
 
 PartitionTable::~PartitionTable() = default;
 

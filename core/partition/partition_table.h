@@ -103,6 +103,11 @@ class PartitionTable final : private Partition::Listener {
     bool has_room_for(std::uint64_t record_bytes) const {
         return unflushed_bytes_ + record_bytes <= opener_.options().shared.unflushed_bytes_max;
     }
+    bool are_producers_full() const {
+        return producer_memory_.bytes() > opener_.options().shared.producer_bytes_max;
+    }
+    // Whether it has more than its share of the Kafka producers while their memory is full. It then takes no new one.
+    bool is_crowded(const Partition& partition) const;
     // A durable memory of somebody else (the delivery ledger) says that everything up to known was committed. A log that ends
     // before lost acknowledged records: the partition is quarantined rather than give their sequences to others.
     void note_committed(PartitionKey key, Sequence known);
@@ -159,6 +164,7 @@ class PartitionTable final : private Partition::Listener {
     PartitionObserver* observer_ = nullptr;
     ReplicatedLogObserver* replication_ = nullptr;
     std::uint64_t unflushed_bytes_ = 0;
+    MemoryCharge producer_memory_{opener_.options().shared.memory, MemoryUse::KAFKA_PRODUCERS};
     Mutex topology_;  // held while a set is opened, and to begin a removal or a reopening
     LogReopener reopener_;
     Partition::Parts parts_;

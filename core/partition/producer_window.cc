@@ -164,6 +164,14 @@ bool ProducerWindows::add(Producer producer) {
     return by_id_.emplace(placed->producer_id, placed).second;
 }
 
+std::size_t ProducerWindows::native_memory_bytes() const {
+    constexpr std::size_t PRODUCER_MEMORY_BYTES = 160;
+    std::size_t bytes = 0;
+    for (const Producer& producer : producers_)
+        bytes += PRODUCER_MEMORY_BYTES + producer.sequences.memory_bytes();
+    return bytes;
+}
+
 ProducerWindows ProducerWindows::clone() const {
     ProducerWindows copy;
     for (const Producer& producer : producers_)

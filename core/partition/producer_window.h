@@ -87,6 +87,8 @@ class ProducerWindows {
     TransactionIndex& transactions() { return transactions_; }
     ProducerWindows clone() const;
     std::size_t producer_count() const { return producers_.size(); }
+    // It visits each native producer.
+    std::size_t native_memory_bytes() const;
 
     // As in docs/file-formats.md, "Producer windows". buffer: empty, and used for the result.
     ByteVector encode(Sequence through, WindowEncoding encoding = WindowEncoding::PLAIN,

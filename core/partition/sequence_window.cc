@@ -117,6 +117,14 @@ std::vector<SequenceRun> runs_up_to(std::vector<SequenceRun> runs, Sequence last
 
 }  // namespace
 
+std::size_t SequenceWindow::memory_bytes() const {
+    std::size_t bytes =
+        newest_.capacity() * sizeof(SequenceRun) + blocks_.capacity() * sizeof(Block);
+    for (const Block& block : blocks_)
+        bytes += block.bytes.capacity();
+    return bytes;
+}
+
 void SequenceWindow::append(SequenceRun run) {
     if (!newest_.empty() && newest_.back().first.plus(newest_.back().count) == run.first) {
         newest_.back().count += run.count;

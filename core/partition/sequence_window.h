@@ -37,6 +37,8 @@ class SequenceWindow {
     // Unpacks nothing, so it counts whole blocks.
     Size estimate_through(Sequence last) const;
 
+    std::size_t memory_bytes() const;
+
     // Needs has_any_through(last).
     void pack_through(ByteWriter& writer, Sequence last) const;
     // Null if the bytes are invalid.

@@ -153,6 +153,12 @@ bool Admission::removes_settled(TopicId topic_id) const {
     return topic != nullptr && topic->retention.policy.when_settled;
 }
 
+bool Admission::has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const {
+    const Topic* topic = metadata_.catalog().find_topic(topic_id);
+    return allows_batches() && topic != nullptr && !topic->is_internal() &&
+           topic->created_epoch <= restored_epoch;
+}
+
 Result<void> Admission::check_key(const PublishRequest& pub) const {
     if (!pub.key.empty() || !rules_of(pub.topic_id).cleanup.compacts) return {};
     const std::optional<KafkaFields> fields = KafkaFields::decode(pub.kafka_fields);
@@ -218,6 +224,16 @@ Result<void> Admission::check_room(const Partition& partition, std::size_t recor
         return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: back off, retry");
     }
     return {};
+}
+
+Result<void> Admission::check_producer(const Partition& partition, ProducerId producer_id) const {
+    if (!partitions_.are_producers_full() || producer_id == ProducerId(0) ||
+        partition.windows().batches().knows(producer_id) || !partitions_.is_crowded(partition))
+        return {};
+    MORTAR_SOMETIMES(true, "admission: a partition takes no further producer");
+    return make_error(ErrorCode::BACKPRESSURE,
+                      "too many producers have written to this partition in the last ten minutes: "
+                      "retry, reuse producers, or raise memory_max_bytes");
 }
 
 void Admission::set_followers_full(bool are_full) {

@@ -48,11 +48,15 @@ class Admission {
     // Extends a record whose timestamp shows that the clock has stepped back, or is below an earlier event time. The record then borrows from storage.
     void mark_clock_step(const Partition& partition, Record& record, ByteVector& storage) const;
     Result<void> check_room(const Partition& partition, std::size_t record_bytes) const;
+    // BACKPRESSURE for a Kafka producer that the partition has no memory to remember.
+    Result<void> check_producer(const Partition& partition, ProducerId producer_id) const;
     bool has_memory_for(std::size_t record_bytes) const {
         return partitions_.has_room_for(record_bytes);
     }
     bool allows_batches() const { return metadata_.catalog().features().stored_batches; }
     bool removes_settled(TopicId topic_id) const;
+    // Whether the topic comes from the archive of that epoch, and clients can know positions in it.
+    bool has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const;
 
     // Until cancelled.
     void sample_space(Fiber& fiber);

@@ -5,6 +5,7 @@
 namespace mortar {
 
 Result<Appended> Appender::append(Partition& partition, Record record) const {
+    pass_lost_positions(partition);
     record = stamp(record);
     ByteVector marked;
     admission_.mark_clock_step(partition, record, marked);
@@ -13,6 +14,7 @@ Result<Appended> Appender::append(Partition& partition, Record record) const {
 
 Result<Appended> Appender::append(Partition& partition, const BatchRequest& batch,
                                   ProducerSeq first_seq) const {
+    pass_lost_positions(partition);
     Record record = stamp({});
     record.producer_id = batch.origin.producer_id;
     if (record.producer_id != ProducerId(0)) record.producer_seq = first_seq;
@@ -21,6 +23,7 @@ Result<Appended> Appender::append(Partition& partition, const BatchRequest& batc
 }
 
 Result<Appended> Appender::append(Partition& partition, const Marker& marker) const {
+    pass_lost_positions(partition);
     Record record = stamp({});
     record.producer_id = marker.producer_id;
     const ByteVector value = encode_marker(marker, record.leader_epoch, record.timestamp_unix_ms);
@@ -41,6 +44,18 @@ Result<Appended> Appender::append(Partition& partition, const ImportedRange& ran
 // It gets no mark for a step of the clock: nobody searches a companion by time, and its extensions may be full.
 Result<Appended> Appender::append_chunk(Partition& partition, const Record& chunk) const {
     return write(partition, stamp(chunk));
+}
+
+void Appender::jump_if_restored(Partition& partition) const {
+    const LeaderEpoch restored = options_.term.restored_epoch;
+    if (partition.end().leader_epoch > restored ||
+        !admission_.has_restored_positions(partition.key().topic_id, restored))
+        return;
+    ImportedRange gap;
+    gap.span = jump_span(partition.end().last, clock_.recent_wall_unix_ms());
+    MORTAR_SOMETIMES(true, "restore: a partition jumps over lost positions");
+    // If the log has failed, the record that follows is refused too.
+    if (gap.span > 0) (void)append(partition, gap);
 }
 
 Record Appender::stamp(Record record) const {

@@ -49,6 +49,12 @@ class Appender {
         if (options_.pace != nullptr) options_.pace->on_appended(bytes);
     }
 
+    // Appends the jump that a restored partition needs before its first new record. The appends of messages and markers do so
+    // themselves, so only a caller that predicts their sequences needs it.
+    void pass_lost_positions(Partition& partition) const {
+        if (options_.term.restored_epoch != LeaderEpoch(0)) jump_if_restored(partition);
+    }
+
     // A native message, a native batch or a dead letter.
     Result<Appended> append(Partition& partition, Record record) const;
     // first_seq: of its producer, if it has one.
@@ -59,6 +65,7 @@ class Appender {
     Result<Appended> append_chunk(Partition& partition, const Record& chunk) const;
 
   private:
+    void jump_if_restored(Partition& partition) const;
     Record stamp(Record record) const;
     // record: stamped, with all fields but the extensions that hold times.
     Result<Appended> append_spanning(Partition& partition, Record record,

@@ -55,6 +55,7 @@ Result<Appended> Publisher::append(Partition& partition, const BatchRequest& bat
                                    const BatchVerdict& verdict) {
     MORTAR_TRY(admission_.check_room(partition, batch.stored_bytes()));
     MORTAR_TRY(check_order(verdict));
+    MORTAR_TRY(admission_.check_producer(partition, batch.origin.producer_id));
     MORTAR_TRY(check_transaction(partition.transactions(), batch.origin));
     MORTAR_TRY(appender_.check(partition));
     const Appended appended = MORTAR_TRY(appender_.append(partition, batch, verdict.first_seq));

@@ -19,6 +19,7 @@ void Publisher::publish_together(const NoSuspension& /*proof*/,
 
 void Publisher::add_to_batch(OpenBatch& batch, const PublishRequest& request, ByteVector extensions,
                              PublishCompletion&& completion) {
+    if (batch.messages.empty()) appender_.pass_lost_positions(*batch.partition);
     const std::size_t added_bytes =
         open_.add(batch, request, std::move(extensions), std::move(completion));
     appender_.pace(added_bytes);

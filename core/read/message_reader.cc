@@ -35,12 +35,14 @@ Error undecodable_batch(PartitionKey key, Sequence sequence, const Error& cause)
 
 class MessageReader::Impl {
   public:
-    Impl(Env& env, PartitionTable& partitions, StoredReader& stored, std::size_t cache_bytes)
+    Impl(Env& env, PartitionTable& partitions, StoredReader& stored, std::size_t cache_bytes,
+         std::shared_ptr<MemoryAccount> memory, std::shared_ptr<Quota> codec_memory)
         : partitions_(partitions),
           stored_(stored),
-          decoding_(std::make_shared<Quota>(cache_bytes)),
+          decoding_(codec_memory ? std::move(codec_memory) : std::make_shared<Quota>(cache_bytes)),
           runs_(env.clock, cache_bytes),
-          paused_(cache_bytes) {}
+          paused_(cache_bytes),
+          cached_(std::move(memory), MemoryUse::CODECS) {}
 
     Result<Messages> read(Fiber& fiber, PartitionKey key, Sequence from, Sequence through,
                           std::uint64_t bytes_max, const ReadFilter& filter) {
@@ -139,7 +141,9 @@ class MessageReader::Impl {
         DecodedRun run = MORTAR_TRY(
             decoder->decode(fiber, from, runs_.next_cached(source.key, from), run_bytes));
         if (decoder->position() <= decoder->last()) paused_.put(source, std::move(decoder));
-        return &runs_.insert(source, std::move(run));
+        const DecodedRun& inserted = runs_.insert(source, std::move(run));
+        cached_.set(runs_.used_bytes() + paused_.used_bytes());
+        return &inserted;
     }
 
     PartitionTable& partitions_;
@@ -149,13 +153,16 @@ class MessageReader::Impl {
     Mutex large_message_;
     RunCache runs_;
     PausedDecoders paused_;
+    MemoryCharge cached_;  // for both, as of the last decoding
     Stats stats_;
 };
 
 MessageReader::MessageReader(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                             std::size_t cache_bytes)
+                             std::size_t cache_bytes, std::shared_ptr<MemoryAccount> memory,
+                             std::shared_ptr<Quota> codec_memory)
     : stored_(metadata, partitions, cache_bytes / 2),
-      impl_(std::make_unique<Impl>(env, partitions, stored_, cache_bytes)) {}
+      impl_(std::make_unique<Impl>(env, partitions, stored_, cache_bytes, std::move(memory),
+                                   std::move(codec_memory))) {}
 
 MessageReader::~MessageReader() = default;
 

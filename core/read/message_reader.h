@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 
+#include "core/fiber/quota.h"
 #include "core/read/stored_reader.h"
 
 namespace mortar {
@@ -37,8 +38,11 @@ class MessageReader {
     // Returns whether to go on.
     using TimeVisitor = std::function<bool(Sequence, std::int64_t event_unix_ms)>;
 
+    // Without the node's codec_memory, its decoders get cache_bytes of their own.
     MessageReader(Env& env, const MetadataLog& metadata, PartitionTable& partitions,
-                  std::size_t cache_bytes = MESSAGE_CACHE_BYTES);
+                  std::size_t cache_bytes = MESSAGE_CACHE_BYTES,
+                  std::shared_ptr<MemoryAccount> memory = nullptr,
+                  std::shared_ptr<Quota> codec_memory = nullptr);
     ~MessageReader();
     MessageReader(const MessageReader&) = delete;
     MessageReader& operator=(const MessageReader&) = delete;

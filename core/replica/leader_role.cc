@@ -17,8 +17,9 @@ Error quorum_lost() {
 }
 
 std::uint32_t average_message_bytes(const ReplicatedLog* log) {
-    if (log == nullptr || log->end().last <= log->trimmed().last) return 1;
-    const std::uint64_t count = sequence_distance(log->trimmed().last, log->end().last);
+    const std::uint64_t count =
+        log == nullptr ? 0 : log->used_between(log->trimmed().last, log->end().last);
+    if (count == 0) return 1;
     return static_cast<std::uint32_t>(
         std::clamp<std::uint64_t>(log->size_bytes() / count, 1, UINT32_MAX));
 }

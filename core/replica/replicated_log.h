@@ -93,6 +93,10 @@ class ReplicatedLog {
     bool is_offline() const { return availability() != Availability::ONLINE; }
     // Of the records that it holds, roughly. 0 if it does not tell.
     virtual std::uint64_t size_bytes() const { return 0; }
+    // The sequences in (after, through], without those of very large gaps.
+    virtual std::uint64_t used_between(Sequence after, Sequence through) const {
+        return through > after ? sequence_distance(after, through) : 0;
+    }
     // The last record of each segment but the newest.
     virtual std::vector<Sequence> segment_ends() const { return {}; }
     // It has been closed for seconds although its disk works, as with a broken directory.

@@ -167,8 +167,8 @@ std::optional<PartitionKey> LogTrimmer::visit(Fiber& fiber, TopicId topic_id) {
         }
         const Sequence trimmed = topic->log_trimmed_through(i);
         partition->log().limit_segments(next_segment_bytes(owner, trimmed, partition->log()));
-        // Starts keeping them, so that the first trim need not wait.
-        if (!policy.keeps_everything() || owner.cleanup.compacts) partition->committed_windows();
+        if (!policy.keeps_everything() || owner.cleanup.compacts)
+            partition->prepare_committed_windows();
         if (!topic->has_log_trims()) continue;
         std::vector<std::shared_ptr<Progress>>& of_topic = progress_[topic_id];
         if (of_topic.size() == i) of_topic.push_back(std::make_shared<Progress>(context_, key));

@@ -97,6 +97,7 @@ Result<std::uint64_t> PartitionTrimmer::carry_out(Fiber& fiber, WindowEncoding e
     const ProducerWindows* windows = MORTAR_TRY(find_partition())->committed_windows();
     if (windows == nullptr) return changed_meanwhile(key_);
     ByteVector state = windows->encode_through(trim_->last, encoding, std::move(buffer));
+    MORTAR_TRY(find_partition())->release_committed_windows();
     // Full windows take tens of milliseconds.
     fiber.scheduler().yield_if_due(fiber);
     const std::shared_ptr<PartitionLog> log = MORTAR_TRY(find_partition())->shared_log();

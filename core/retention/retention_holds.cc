@@ -125,7 +125,10 @@ std::map<std::string, RetentionHolds::Holder> RetentionHolds::holders(
         holder.position += released.value;
         const Sequence kept_after = std::max(released, topic.retention.trimmed_through(partition));
         if (kept_after >= wanted[partition]) return;
-        holder.message_count += sequence_distance(kept_after, wanted[partition]);
+        const Partition* log = partitions_.find(
+            {topic.topic_id, PartitionIndex(static_cast<std::uint16_t>(partition))});
+        holder.message_count += log == nullptr ? sequence_distance(kept_after, wanted[partition])
+                                               : log->used_between(kept_after, wanted[partition]);
         holder.exceeds_limit = holder.exceeds_limit || kept_after < goal.through[partition];
     };
     std::map<std::string, Holder> found;

@@ -16,10 +16,17 @@ constexpr std::size_t TOPICS_PER_PASS = 256;
 // The step that exceeds it still fits in the mutation.
 constexpr std::size_t BATCH_BYTES = MUTATION_PAYLOAD_BYTES_MAX / 2;
 
-std::uint64_t trimmed_count(const Topic& topic) {
+std::uint64_t used_count(const Partition* partition, Sequence after, Sequence through) {
+    if (partition != nullptr) return partition->used_between(after, through);
+    return sequence_distance(std::min(after, through), through);
+}
+
+std::uint64_t trimmed_count(PartitionTable& partitions, const Topic& topic) {
     std::uint64_t count = 0;
-    for (const Sequence through : topic.retention.trimmed)
-        count += through.value;
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        count += used_count(partitions.find({topic.topic_id, PartitionIndex(i)}), {},
+                            topic.retention.trimmed_through(i));
+    }
     return count;
 }
 
@@ -224,18 +231,18 @@ Result<PurgeResult> RetentionService::purge(Fiber& fiber, TopicId topic_id, bool
     const Plan plan{topic_id,
                     {std::move(ends), drops_unsettled, false, spares_kafka_groups,
                      kind == PurgeKind::DELETE_RECORDS}};
-    const std::uint64_t trimmed_before = trimmed_count(*topic);
+    const std::uint64_t trimmed_before = trimmed_count(partitions_, *topic);
     MORTAR_TRY(carry_out(fiber, std::span(&plan, 1)));
     topic = topic_of(plan);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
     agenda_.add(topic_id);
-    MORTAR_ASSERT(trimmed_count(*topic) >= trimmed_before);
-    PurgeResult purged{trimmed_count(*topic) - trimmed_before, 0,
-                       holds_.decide(*topic, plan.goal).hold};
+    // A log that was opened again meanwhile may know other jumps.
+    const std::uint64_t trimmed = std::max(trimmed_count(partitions_, *topic), trimmed_before);
+    PurgeResult purged{trimmed - trimmed_before, 0, holds_.decide(*topic, plan.goal).hold};
     for (std::size_t i = 0; i < plan.goal.through.size(); ++i) {
-        const Sequence end = plan.goal.through[i];
-        purged.kept_count +=
-            sequence_distance(std::min(topic->retention.trimmed_through(i), end), end);
+        const PartitionKey key{topic_id, PartitionIndex(static_cast<std::uint16_t>(i))};
+        purged.kept_count += used_count(partitions_.find(key), topic->retention.trimmed_through(i),
+                                        plan.goal.through[i]);
     }
     return purged;
 }
@@ -349,6 +356,7 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
     const Topic* topic = topic_of(plan);
     if (topic == nullptr || is_stopped_) return 0;
     MORTAR_ASSERT(plan.goal.through.size() <= topic->partition_count);
+    const SequenceJumps no_jumps;
     std::uint64_t mark = 0;
     for (const GroupId group_id : metadata_.catalog().groups_of(plan.topic_id)) {
         const ConsumerGroup& group = *metadata_.catalog().find_group(group_id);
@@ -359,8 +367,11 @@ std::uint64_t RetentionService::expire(const Plan& plan) {
             const Sequence through =
                 std::min(plan.goal.expiry_of(group, i),
                          holds_.before_transactions({plan.topic_id, PartitionIndex(i)}, plan.goal));
-            mark = std::max(mark, progress->partition(PartitionIndex(i))
-                                      .expire_through(through, metadata_.catalog().features()));
+            const Partition* source = partitions_.find({plan.topic_id, PartitionIndex(i)});
+            mark =
+                std::max(mark, progress->partition(PartitionIndex(i))
+                                   .expire_through(through, metadata_.catalog().features(),
+                                                   source == nullptr ? no_jumps : source->jumps()));
         }
     }
     return mark;

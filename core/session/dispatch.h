@@ -36,6 +36,7 @@ struct SessionContext {
     std::shared_ptr<Quota> frame_reserve = nullptr;  // see RequestReader; null: no limit
     std::size_t outbox_bytes_max = OutboxBudget::BYTES_MAX;
     std::size_t full_reads_max = SIZE_MAX;  // see ReadThrottle
+    std::shared_ptr<MemoryAccount> memory = nullptr;
 };
 
 class Dispatch {

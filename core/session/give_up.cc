@@ -117,9 +117,10 @@ Result<wire::ManageResult> GiveUpHandler::fill_holes(Fiber& fiber, PartitionKey 
         loss.hold = {RetentionHold::Kind::TRANSACTION, describe_guesses(plan.guessed)};
     if (request.action != wire::ManageAction::GIVE_UP) return loss;
     MORTAR_TRY(check_confirmed(request, trimmed, trimmed));
-    MORTAR_TRY(
-        replica_.offline_logs().give_up(fiber, plan.log, plan.last, leader_epoch,
-                                        [&](Fiber& own) { return filler_.fill(own, plan); }));
+    std::optional<Hole> lost_end;
+    if (!plan.holes.empty() && plan.holes.back().last == plan.last) lost_end = plan.holes.back();
+    MORTAR_TRY(carry_out(fiber, plan.log, plan.last, leader_epoch, lost_end,
+                         [&](Fiber& own) { return filler_.fill(own, plan); }));
     return loss;
 }
 
@@ -141,10 +142,48 @@ Result<wire::ManageResult> GiveUpHandler::trim(Fiber& fiber, PartitionKey key, P
     if (log != key && plan.through > MORTAR_TRY(trimmed_through(log)))
         MORTAR_TRY(drop(fiber, log, plan.last));
     if (MORTAR_TRY(lost_through(key, log, plan)) > through) return changed_meanwhile(key);
-    MORTAR_TRY(offline.give_up(fiber, log, plan.last, leader_epoch, [&](Fiber& own) {
-        return offline.trim(own, log, plan, leader_epoch);
-    }));
+    std::optional<Hole> lost_end;
+    if (plan.through >= plan.last) lost_end = Hole{plan.last, plan.last};
+    MORTAR_TRY(carry_out(fiber, log, plan.last, leader_epoch, lost_end,
+                         [&](Fiber& own) { return offline.trim(own, log, plan, leader_epoch); }));
     return loss;
+}
+
+// If the end of a log is lost, clients may have seen more of it than any file tells. So a jump follows.
+Result<void> GiveUpHandler::carry_out(Fiber& fiber, PartitionKey log, Sequence last,
+                                      LeaderEpoch leader_epoch, const std::optional<Hole>& lost_end,
+                                      const std::function<Result<void>(Fiber&)>& make_whole) {
+    OfflineLogs& offline = replica_.offline_logs();
+    const Topic* topic = metadata_.catalog().find_topic(log.topic_id);
+    if (!lost_end || topic == nullptr || topic->is_internal() || topic->cleanup.is_mirror ||
+        !metadata_.catalog().features().stored_batches || last.plus(JUMP_SPAN_MIN) > GAP_LAST_MAX)
+        return offline.give_up(fiber, log, last, leader_epoch, make_whole);
+    const Hole jump{last.next(), last.plus(JUMP_SPAN_MIN), leader_epoch,
+                    std::max(lost_end->unix_ms, clock_.wall_unix_ms()), lost_end->event_unix_ms};
+    return offline.give_up(fiber, log, jump.last, leader_epoch, [&](Fiber& own) {
+        // A single node would take new records as soon as its log is intact.
+        const auto set_availability = [&](Availability availability) {
+            Partition* partition = partitions_.find(log);
+            if (partition != nullptr && replica_.is_single())
+                partition->set_availability(availability);
+        };
+        set_availability(Availability::OFFLINE);
+        Result<void> done = make_whole(own);
+        if (done.ok()) done = append_jump(log, jump);
+        set_availability(Availability::ONLINE);
+        return done;
+    });
+}
+
+Result<void> GiveUpHandler::append_jump(PartitionKey log, const Hole& jump) {
+    Partition* partition = partitions_.find(log);
+    if (partition == nullptr || partition->is_closed() || partition->faulty_from() ||
+        partition->end().last.next() != jump.first)
+        return changed_meanwhile(log);
+    ByteVector record;
+    append_stand_in(record, jump, LogContent::MESSAGES, jump.first, jump.last);
+    MORTAR_SOMETIMES(true, "give-up: a partition jumps over lost positions");
+    return partition->append_bytes(record);
 }
 
 // The partition's own log, unless only its companion is quarantined.

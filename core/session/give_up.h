@@ -41,6 +41,11 @@ class GiveUpHandler {
     Result<wire::ManageResult> trim(Fiber& fiber, PartitionKey key, PartitionKey log,
                                     const GiveUpPlan& plan, const wire::Manage& request,
                                     LeaderEpoch leader_epoch);
+    // As OfflineLogs::give_up. lost_end: the hole at the end of the log, if there is one.
+    Result<void> carry_out(Fiber& fiber, PartitionKey log, Sequence last, LeaderEpoch leader_epoch,
+                           const std::optional<Hole>& lost_end,
+                           const std::function<Result<void>(Fiber&)>& make_whole);
+    Result<void> append_jump(PartitionKey log, const Hole& jump);
     PartitionKey damaged_log(PartitionKey key) const;
     // The last message of the partition that goes with this plan for one of its two logs.
     Result<Sequence> lost_through(PartitionKey key, PartitionKey log, const GiveUpPlan& plan) const;

@@ -85,10 +85,14 @@ Result<void> LeaderOffice::take_office(Fiber& fiber, LeaderEpoch leader_epoch) {
 }
 
 void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
-    messages_ =
-        std::make_unique<MessageReader>(env_, metadata_, partitions_, options_.message_cache_bytes);
+    messages_ = std::make_unique<MessageReader>(
+        env_, metadata_, partitions_, options_.message_cache_bytes, options_.compaction.memory,
+        options_.compaction.codec_memory);
+    // A random cluster id may look like a restored one, but hardly with an epoch that has passed.
+    const LeaderEpoch restored_epoch = options_.restored_epoch();
     const LeaderTerm term{leader_epoch, !replica_->is_single(),
-                          [this] { return replica_->check_lease(); }};
+                          [this] { return replica_->check_lease(); },
+                          restored_epoch < leader_epoch ? restored_epoch : LeaderEpoch()};
     view_ = std::make_unique<TopicView>(env_.clock, metadata_, partitions_, term);
     DeliveryOptions delivery = options_.delivery;
     delivery.term = term;

@@ -40,6 +40,8 @@ class LeaderOffice final : public Office, public Gate {
         CompactionOptions compaction = {};
         // True while a further record might close its log for lack of space, and so end the term.
         std::function<bool()> is_disk_exhausted = [] { return false; };
+        // For LeaderTerm. A blank node learns it only from its first leader.
+        std::function<LeaderEpoch()> restored_epoch = [] { return LeaderEpoch(); };
     };
     LeaderOffice(Env& env, MetadataLog& metadata, PartitionTable& partitions, TopicKeeper& keeper,
                  Options options);

@@ -12,7 +12,7 @@ namespace mortar {
 SessionServer::SessionServer(SessionContext context, std::unique_ptr<Listener> listener,
                              std::size_t connection_count_max, std::size_t request_fibers_max)
     : context_(std::move(context)),
-      shared_(context_.outbox_bytes_max),
+      shared_(context_.outbox_bytes_max, context_.memory),
       listener_(std::move(listener)),
       running_(context_.env.scheduler),
       refusing_(context_.env.scheduler),

@@ -15,14 +15,14 @@ constexpr std::size_t READ_BYTES_MAX = 256 * 1024;
 }  // namespace
 
 bool FrameBudget::try_charge(std::size_t bytes) {
-    if (bytes > bytes_max_ - used_bytes_) return false;
-    used_bytes_ += bytes;
+    if (bytes > free_bytes()) return false;
+    used_.set(used_.bytes() + bytes);
     return true;
 }
 
 void FrameBudget::release(std::size_t bytes) {
-    MORTAR_ASSERT(bytes <= used_bytes_);
-    used_bytes_ -= bytes;
+    MORTAR_ASSERT(bytes <= used_.bytes());
+    used_.set(used_.bytes() - bytes);
 }
 
 FrameReader::FrameReader(Conn& conn, const Clock& clock, FrameBudget& budget)

@@ -19,6 +19,7 @@
 #include <memory>
 #include <optional>
 
+#include "core/base/memory_account.h"
 #include "core/env/net.h"
 #include "core/wire/messages.h"
 
@@ -27,19 +28,22 @@ namespace mortar::wire {
 // What a node holds in unfinished frames, over all its connections.
 class FrameBudget {
   public:
-    explicit FrameBudget(std::size_t bytes_max = UNFINISHED_FRAME_BYTES_MAX)
-        : bytes_max_(bytes_max) {}
+    explicit FrameBudget(std::size_t bytes_max = UNFINISHED_FRAME_BYTES_MAX,
+                         MemoryCharge charge = {})
+        : bytes_max_(bytes_max), used_(std::move(charge)) {}
     FrameBudget(const FrameBudget&) = delete;
     FrameBudget& operator=(const FrameBudget&) = delete;
 
     bool try_charge(std::size_t bytes);
     void release(std::size_t bytes);
-    std::size_t used_bytes() const { return used_bytes_; }
-    std::size_t free_bytes() const { return bytes_max_ - used_bytes_; }
+    std::size_t used_bytes() const { return used_.bytes(); }
+    std::size_t free_bytes() const {
+        return std::min(bytes_max_ - used_.bytes(), used_.room(bytes_max_));
+    }
 
   private:
     std::size_t bytes_max_;
-    std::size_t used_bytes_ = 0;
+    MemoryCharge used_;
 };
 
 struct FrameView {

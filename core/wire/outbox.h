@@ -18,6 +18,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/memory_account.h"
 #include "core/base/result.h"
 #include "core/fiber/event.h"
 #include "core/wire/messages.h"
@@ -35,17 +36,18 @@ class OutboxBudget {
     // About what the node holds for an unanswered ACK.
     static constexpr std::size_t REQUEST_BYTES = 256;
 
-    explicit OutboxBudget(std::size_t bytes_max = BYTES_MAX) : bytes_max_(bytes_max) {}
+    explicit OutboxBudget(std::size_t bytes_max = BYTES_MAX, MemoryCharge charge = {})
+        : bytes_max_(bytes_max), used_(std::move(charge)) {}
     OutboxBudget(const OutboxBudget&) = delete;
     OutboxBudget& operator=(const OutboxBudget&) = delete;
 
-    void charge(std::size_t bytes) { used_bytes_ += bytes; }
+    void charge(std::size_t bytes) { used_.set(used_.bytes() + bytes); }
     void release(std::size_t bytes) {
-        MORTAR_ASSERT(bytes <= used_bytes_);
-        used_bytes_ -= bytes;
+        MORTAR_ASSERT(bytes <= used_.bytes());
+        used_.set(used_.bytes() - bytes);
     }
-    bool is_full() const { return used_bytes_ >= bytes_max_; }
-    std::size_t used_bytes() const { return used_bytes_; }
+    bool is_full() const { return used_.bytes() >= bytes_max_ || used_.room(bytes_max_) == 0; }
+    std::size_t used_bytes() const { return used_.bytes(); }
     // Extra requests do not count as used, so they cannot hold back responses and messages.
     bool allows_extra_requests() const {
         return extra_request_count_ * REQUEST_BYTES < bytes_max_ / 4;
@@ -55,7 +57,7 @@ class OutboxBudget {
     friend class ReplyQueue;
 
     std::size_t bytes_max_;
-    std::size_t used_bytes_ = 0;
+    MemoryCharge used_;
     std::size_t extra_request_count_ = 0;
 };
 

@@ -23,7 +23,8 @@ constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,         accept_size_l
                                          accept_corrupt_offsets,   accept_running_clients,
                                          accept_directory_parts,   accept_bad_blocks,
                                          accept_batches,           accept_gaps,
-                                         accept_compaction};
+                                         accept_compaction,        accept_restored_positions,
+                                         accept_state_memory};
 
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
@@ -49,12 +50,14 @@ Params quiet_params(const Params& of_run) {
 Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
     std::map<std::string, std::uint64_t> pins(of_run.all().begin(), of_run.all().end());
     if (test == accept_kafka_groups || test == accept_corrupt_offsets || test == accept_batches ||
-        test == accept_compaction) {
+        test == accept_compaction || test == accept_restored_positions ||
+        test == accept_state_memory) {
         pins["kafka"] = 1;
         pins["kafka_join_delay_ms"] = 0;
     }
-    if (test == accept_corrupt_offsets) pins["nodes"] = 1;
-    if (test == accept_batches || test == accept_gaps || test == accept_compaction)
+    if (test == accept_corrupt_offsets || test == accept_state_memory) pins["nodes"] = 1;
+    if (test == accept_batches || test == accept_gaps || test == accept_compaction ||
+        test == accept_restored_positions || test == accept_state_memory)
         pins["format"] = FORMAT_STARTS_AT_4;
     return {0, pins};
 }

@@ -50,14 +50,19 @@ class GapTest {
             log_.add_gap(2);
             log_.add_message();
         }
-        log_.add_gap(HUGE_SPAN);
+        add_gap(HUGE_SPAN);
         log_.add_native_batch(3);
         for (int i = 0; i < 6; ++i) {
             if (rng.one_in(2)) log_.add_message();
             if (rng.one_in(2)) log_.add_native_batch(2);
             if (rng.one_in(2)) log_.add_kafka_batch(2, 5);
-            log_.add_gap(SPANS.at(rng.below(SPANS.size())));
+            add_gap(SPANS.at(rng.below(SPANS.size())));
         }
+    }
+
+    void add_gap(std::uint64_t span) {
+        log_.add_gap(span);
+        if (span >= JUMP_SPAN_MIN) jumped_count_ += span;
     }
 
     // Six were delivered. 1 is acknowledged, and 2 and 4 are being dead-lettered.
@@ -200,7 +205,8 @@ class GapTest {
         const client::Message first = MORTAR_TRY(receive(Sequence(3)));
         MORTAR_TRY(client_.purge(NAME, true));
         member_->ack(first);
-        MORTAR_TRY(await_totals("late", {.acknowledged = 1, .expired = log_.last().value - 3}));
+        MORTAR_TRY(await_totals(
+            "late", {.acknowledged = 1, .expired = log_.last().value - 3 - jumped_count_}));
         return leave();
     }
 
@@ -274,6 +280,7 @@ class GapTest {
     TestClient client_;
     PartitionKey key_;
     CraftedLog log_;
+    std::uint64_t jumped_count_ = 0;  // these never count as expired
     std::set<Sequence> received_;
     std::map<std::string, Totals> expected_;  // by group
 };

@@ -27,10 +27,20 @@ Result<typename Request::Response> KafkaGroupClient::call(const Request& request
     return response;
 }
 
+Result<kafka_wire::Produce::Stored> KafkaGroupClient::try_produce(const std::string& topic,
+                                                                  const kafka_wire::Batch& batch) {
+    const kafka_wire::Produce request{-1, 5'000, {{topic, {{0, kafka_wire::encode_batch(batch)}}}}};
+    return MORTAR_TRY(call(request)).topics.at(0).partitions.at(0);
+}
+
+Result<kafka_wire::InitProducerId::Response> KafkaGroupClient::init_transactions(
+    const std::string& id) {
+    return call(kafka_wire::InitProducerId{id, 60'000});
+}
+
 Result<std::int64_t> KafkaGroupClient::produce(const std::string& topic,
                                                const kafka_wire::Batch& batch) {
-    const kafka_wire::Produce request{-1, 5'000, {{topic, {{0, kafka_wire::encode_batch(batch)}}}}};
-    const auto stored = MORTAR_TRY(call(request)).topics.at(0).partitions.at(0);
+    const kafka_wire::Produce::Stored stored = MORTAR_TRY(try_produce(topic, batch));
     MORTAR_TRY(cluster_.expect(stored.error == kafka_wire::NO_ERROR,
                                fmt::format("a batch is stored, but got error {}", stored.error)));
     return stored.base_offset;

@@ -17,6 +17,9 @@ class KafkaGroupClient {
     // These use partition 0.
     // Returns its base offset.
     Result<std::int64_t> produce(const std::string& topic, const kafka_wire::Batch& batch);
+    Result<kafka_wire::Produce::Stored> try_produce(const std::string& topic,
+                                                    const kafka_wire::Batch& batch);
+    Result<kafka_wire::InitProducerId::Response> init_transactions(const std::string& id);
     Result<std::vector<kafka_wire::Batch>> fetch(const std::string& topic, std::int64_t offset);
     Result<kafka_wire::OffsetCommit::Committed> try_commit(const std::string& group,
                                                            const std::string& topic,

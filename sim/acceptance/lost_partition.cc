@@ -216,6 +216,9 @@ class LostPartitionTest {
             const bool may_be_lost = each.first >= first_lost_ && each.first <= lost_at_most_;
             return each.first <= through || (may_be_lost && !left.contains(each.first));
         });
+        may_jump_ = Features(loss.format).stored_batches && !values_.contains(last_);
+        // A crash can come between the stand-ins and the jump.
+        must_jump_ = may_jump_ && !is_interrupted;
         return cluster_.expect(
             values_.size() == loss.kept_count,
             fmt::format("the {} messages that were promised are kept, and not {}", loss.kept_count,
@@ -238,7 +241,9 @@ class LostPartitionTest {
         MORTAR_TRY(cluster_.await_healthy());
         MORTAR_TRY(expect_values("exactly the remaining messages are served"));
         const Sequence next = MORTAR_TRY(TestClient(cluster_).publish(log_));
-        MORTAR_TRY(cluster_.expect(next == last_.next(), "no sequence is used twice"));
+        const bool has_jumped = next == last_.plus(JUMP_SPAN_MIN + 1);
+        MORTAR_TRY(cluster_.expect(has_jumped ? may_jump_ : next == last_.next() && !must_jump_,
+                                   "no sequence is used twice, and a jump follows a lost end"));
         values_ = MORTAR_TRY(read(log_));
         MORTAR_TRY(site_.fail_over());
         MORTAR_TRY(expect_values("another node serves the same messages"));
@@ -281,6 +286,8 @@ class LostPartitionTest {
     Values values_;                   // what the partition must serve
     std::vector<std::string> paths_;  // by broker
     Sequence last_;                   // before the loss
+    bool may_jump_ = false;
+    bool must_jump_ = false;
     // Every node still has the messages outside this range.
     Sequence first_lost_{UINT64_MAX};
     Sequence lost_at_most_;

@@ -38,7 +38,8 @@ inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit
                                                 "corrupt-offsets",   "running-clients",
                                                 "directory-parts",   "bad-blocks",
                                                 "batches",           "gaps",
-                                                "compaction"};
+                                                "compaction",        "restored-positions",
+                                                "state-memory"};
 
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};

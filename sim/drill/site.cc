@@ -107,8 +107,8 @@ Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
     BrokerOptions options = broker.options();
     if (broker.configure) broker.configure(options);
     const Config& config = options.config;
-    MORTAR_TRY(
-        backup::restore(fiber, env, config, archive_source(archive), nullptr, skipped_topic_count));
+    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr,
+                               {skipped_topic_count}));
     return {};
 }
 

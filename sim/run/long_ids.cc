@@ -74,7 +74,8 @@ Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest
     MORTAR_TRY(writer.add(fiber, backup::Section::END, {}));
     Env env = broker.node().env();
     const Config config = broker.options().config;
-    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr, 0));
+    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr,
+                               {.skipped_topic_count = 0}));
     return make_member(fiber, broker.node().disk(), config.node_id, manifest.catalog.format());
 }
 

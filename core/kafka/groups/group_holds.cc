@@ -6,10 +6,14 @@
 
 namespace mortar::kafka {
 
-std::uint64_t removed_from(const Topic& topic, PartitionIndex partition, std::uint64_t offset) {
+std::uint64_t removed_from(const TopicView& view, const Topic& topic, PartitionIndex partition,
+                           std::uint64_t offset) {
     if (partition.value >= topic.partition_count) return 0;
-    const std::uint64_t start = topic.retention.trimmed_through(partition.value).value;
-    return start - std::min(start, offset);
+    const Sequence trimmed = topic.retention.trimmed_through(partition.value);
+    if (offset >= trimmed.value) return 0;
+    const Result<TopicView::Range> range = view.range_of({topic.topic_id, partition});
+    return range.ok() ? range->partition->used_between(Sequence(offset), trimmed)
+                      : trimmed.value - offset;
 }
 
 void GroupHolds::on_fetched(PartitionKey key, Sequence first, Sequence last) {
@@ -43,7 +47,7 @@ void GroupHolds::count_expired(std::string_view group, const Offsets& offsets) {
         const Topic* topic = catalog().find_topic(key.topic_id);
         if (topic == nullptr) continue;
         const auto removed = [&, partition = key.partition](std::int64_t offset) {
-            return removed_from(*topic, partition, static_cast<std::uint64_t>(offset));
+            return removed_from(parts_.view, *topic, partition, static_cast<std::uint64_t>(offset));
         };
         parts_.topics.add_expired(group, key.topic_id,
                                   removed(known->offset) - removed(committed.offset));

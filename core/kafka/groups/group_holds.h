@@ -13,7 +13,8 @@
 namespace mortar::kafka {
 
 // The records from that offset on that have been removed from the partition.
-std::uint64_t removed_from(const Topic& topic, PartitionIndex partition, std::uint64_t offset);
+std::uint64_t removed_from(const TopicView& view, const Topic& topic, PartitionIndex partition,
+                           std::uint64_t offset);
 
 class GroupHolds final : public KafkaGroups {
   public:

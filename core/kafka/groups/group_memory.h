@@ -8,6 +8,7 @@
 #include <map>
 
 #include "core/base/assert.h"
+#include "core/base/memory_account.h"
 
 namespace mortar::kafka {
 
@@ -18,11 +19,12 @@ class GroupMemory {
         std::size_t bytes = 0;
     };
 
-    explicit GroupMemory(std::size_t token_bytes_max) : token_bytes_max_(token_bytes_max) {}
+    explicit GroupMemory(std::size_t token_bytes_max, MemoryCharge total = {})
+        : token_bytes_max_(token_bytes_max), total_(std::move(total)) {}
 
     bool fits(Charge added, bool is_new_group) const {
         const std::size_t share = is_new_group ? new_group_share() : token_bytes_max_;
-        const std::size_t total = total_bytes_ + added.bytes;
+        const std::size_t total = total_.bytes() + added.bytes;
         if (added.token_id == 0) return total < 2 * share;
         const auto used = by_token_.find(added.token_id);
         const std::size_t own = added.bytes + (used == by_token_.end() ? 0 : used->second);
@@ -30,7 +32,7 @@ class GroupMemory {
         return own < share && total < 2 * std::min(share, token_bytes_max_ / 16 * 15);
     }
     std::size_t free_bytes_for_new_groups() const {
-        return 2 * new_group_share() - std::min(2 * new_group_share(), total_bytes_);
+        return 2 * new_group_share() - std::min(2 * new_group_share(), total_.bytes());
     }
 
     void replace(Charge& charge, Charge next) {
@@ -39,7 +41,7 @@ class GroupMemory {
         MORTAR_ASSERT(used >= charge.bytes);
         used -= charge.bytes;
         if (used == 0) by_token_.erase(charge.token_id);
-        total_bytes_ = total_bytes_ + next.bytes - charge.bytes;
+        total_.set(total_.bytes() + next.bytes - charge.bytes);
         charge = next;
     }
 
@@ -47,7 +49,7 @@ class GroupMemory {
     std::size_t new_group_share() const { return token_bytes_max_ / 4 * 3; }
 
     std::size_t token_bytes_max_;
-    std::size_t total_bytes_ = 0;
+    MemoryCharge total_;
     std::map<std::uint64_t, std::size_t> by_token_;
 };
 

@@ -28,6 +28,7 @@ struct GroupOptions {
     // Of members with group.protocol=consumer.
     Duration session_timeout = {};
     Duration heartbeat_interval = {};
+    std::shared_ptr<MemoryAccount> memory = nullptr;
 };
 
 inline Code coordinator_code(const Result<void>& result) {
@@ -119,7 +120,7 @@ class GroupRegistry {
     Rng rng_;
     Groups groups_;
     std::uint64_t adopted_load_ = 0;
-    GroupMemory memory_{options_.bytes_max};
+    GroupMemory memory_{options_.bytes_max, {options_.memory, MemoryUse::KAFKA_GROUPS}};
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;
     MonoTime quiet_until_;  // about the lack of memory

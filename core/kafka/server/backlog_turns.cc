@@ -41,7 +41,7 @@ Result<void> BacklogTurns::wait_in_queue(Fiber& fiber, Mutex& queue, Turn& turn)
 }
 
 Result<void> BacklogTurns::wait_for_memory(Fiber& fiber, const OutboxBudget& memory) {
-    while (memory.used_bytes() >= outbox_bytes_max_) {
+    while (memory.used_bytes() >= outbox_bytes_max_ || memory.is_full()) {
         const MonoTime now = env_.clock.now();
         full_since_ = std::min(full_since_, now);
         if (now - full_since_ >= BACKLOG_MEMORY_WAIT_MAX) return {};

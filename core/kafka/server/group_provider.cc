@@ -40,7 +40,8 @@ void measure_lag(PartitionReport& report, const Term& term, PartitionKey key) {
     if (!range.ok() || !term.knows_end(*range)) return;
     const std::uint64_t end = range->last.value;
     report.end_offset = end;
-    report.lag = end - std::clamp(report.offset.value_or(0), range->first.value - 1, end);
+    const Sequence read(std::max(report.offset.value_or(0), range->first.value - 1));
+    report.lag = range->partition->used_between(read, range->last);
 }
 
 GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup& named) {
@@ -67,7 +68,7 @@ GroupReport summarize_group(const Catalog& catalog, Term& term, const NamedGroup
         }
         if (partition.offset)
             report.topics.back().expired_count +=
-                removed_from(topic, key.partition, *partition.offset);
+                removed_from(term.view, topic, key.partition, *partition.offset);
         partition.partition = key.partition;
         measure_lag(partition, term, key);
         report.topics.back().partitions.push_back(partition);

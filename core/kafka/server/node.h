@@ -18,12 +18,16 @@ struct Node : NodeParts {
           brokers(live_brokers),
           terms(parts, options),
           controller(parts, config, terms, live_brokers),
-          request_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
-          response_memory(std::make_shared<Quota>(options.groups.bytes_max)),
-          codec_memory(std::make_shared<Quota>(2 * options.groups.bytes_max)),
-          rewritten_memory(std::make_shared<Quota>(options.groups.bytes_max)),
-          fetch_sessions{options.groups.bytes_max / 2},
-          read_ahead{2 * options.groups.bytes_max} {}
+          request_memory(traffic_quota(options, 2 * options.work_bytes)),
+          response_memory(traffic_quota(options, options.work_bytes)),
+          codec_memory(options.codec_memory),
+          rewritten_memory(traffic_quota(options, options.work_bytes)),
+          fetch_sessions{options.work_bytes / 2, traffic_quota(options, options.work_bytes / 2)},
+          read_ahead{2 * options.work_bytes} {}
+
+    static std::shared_ptr<Quota> traffic_quota(const TermOptions& options, std::size_t bytes) {
+        return std::make_shared<Quota>(bytes, MemoryCharge(options.memory, MemoryUse::TRAFFIC));
+    }
 
     const Catalog& catalog() const { return metadata.catalog(); }
     // Nothing while none is known, or if it has no Kafka listener. A node names itself only while it holds the lease.

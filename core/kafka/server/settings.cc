@@ -81,6 +81,7 @@ std::vector<DescribedConfig> broker_settings(const Config& config) {
     add("delete.topic.enable", "true", ConfigType::BOOLEAN);
     add_number("default.replication.factor", config.peers.size());
     add_number("transaction.max.timeout.ms", config.kafka_transaction_timeout_ms_max);
+    add_number("producer.id.expiration.ms", config.kafka_producer_id_expiration_ms);
     add_number("transactional.id.expiration.ms", config.kafka_transactional_id_expiration_ms);
     add_number("group.consumer.heartbeat.interval.ms", config.kafka_consumer_heartbeat_interval_ms);
     add_number("group.consumer.session.timeout.ms", config.kafka_consumer_session_timeout_ms);

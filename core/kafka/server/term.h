@@ -28,6 +28,9 @@ struct TermOptions {
     std::uint64_t node_index = 0;  // among the cluster's nodes
     // As in OffsetRewinder. Null on a single node.
     std::function<LeaderEpoch()> forced_epoch = nullptr;
+    std::size_t work_bytes = 0;  // as in MemoryBudgets
+    std::shared_ptr<MemoryAccount> memory = nullptr;
+    std::shared_ptr<Quota> codec_memory = nullptr;
 };
 
 struct Term {

@@ -5,7 +5,7 @@
 
 namespace mortar::kafka {
 
-inline constexpr std::size_t OFFSET_MEMORY_BYTES = 96;  // without its metadata
+inline constexpr std::size_t OFFSET_MEMORY_BYTES = 112;  // without its metadata
 
 // In the table of stored groups, without its offsets and members.
 constexpr std::size_t stored_group_bytes(std::size_t name_bytes) {

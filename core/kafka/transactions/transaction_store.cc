@@ -1,12 +1,19 @@
 #include "core/kafka/transactions/transaction_store.h"
 
+#include "core/kafka/protocol/shown_name.h"
+
 namespace mortar::kafka {
 namespace {
 
 // A busy producer's next transaction makes the record unnecessary.
 constexpr Duration COMPLETION_SAVE_DELAY = milliseconds(500);
 constexpr Duration FULL_EVICTION_PAUSE = seconds(10);
-constexpr std::size_t EVICTED_ID_COUNT_MAX = 1024;
+constexpr Duration EVICTION_WARNING_INTERVAL = seconds(60);
+// An eviction looks at every id, so it takes this part of them.
+constexpr std::size_t EVICTED_ID_DIVISOR = 32;
+constexpr std::size_t EVICTED_ID_COUNT_MAX = 8192;
+// A family is large if it has this part of all ids.
+constexpr std::size_t LARGE_FAMILY_DIVISOR = 64;
 
 // The visits to an id begin at short intervals, which double. So even a short term adds to a stored age, and a long one writes
 // few records.
@@ -120,6 +127,10 @@ Stored TransactionStore::append(std::string_view id, ByteSpan record) {
 void TransactionStore::on_new_state(std::string_view id, const Stored& stored) {
     const Transaction& transaction = at(id);
     Entry& changed = entries_[std::string(id)];
+    if (!changed.family || changed.family->token_id != transaction.token_id) {
+        if (changed.family) families_.remove(*changed.family);
+        families_.add(changed.family.emplace(IdFamilies::family_of(id, transaction.token_id)));
+    }
     changed.joined = changed.stated = stored;
     changed.measured_since = env_.clock.now();
     const auto age_ms = std::min<std::uint64_t>(transaction.age_ms, UINT32_MAX);
@@ -137,6 +148,7 @@ void TransactionStore::on_new_state(std::string_view id, const Stored& stored) {
 void TransactionStore::forget(Entries::iterator place) {
     agenda_.erase({place->second.due, place->first});
     memory_.replace(place->second.charge, {});
+    if (const auto& family = place->second.family) families_.remove(*family);
     entries_.erase(place);
 }
 
@@ -202,32 +214,57 @@ bool TransactionStore::has_room(std::string_view id, const Participants& added) 
 bool TransactionStore::try_to_make_room(std::string_view new_id, std::uint64_t token_id) {
     const GroupMemory::Charge added{token_id, size_of(new_id, {})};
     if (memory_.fits(added, true)) return true;
-    if (env_.clock.now() < next_eviction_at_) return false;
     const bool is_token_full = memory_.fits({0, added.bytes}, true);
-    const std::size_t count = evict_oldest(is_token_full ? std::optional(token_id) : std::nullopt);
-    if (count < EVICTED_ID_COUNT_MAX) next_eviction_at_ = env_.clock.now() + FULL_EVICTION_PAUSE;
+    if (env_.clock.now() >= next_eviction_at_)
+        evict(is_token_full ? std::optional(token_id) : std::nullopt);
+    if (memory_.fits(added, true)) return true;
+    // Other families may use a part of the memory that is kept for the transactions of existing ids.
+    const std::size_t kept_bytes = options_.bytes_max / 4;
+    return !is_large(IdFamilies::family_of(new_id, token_id)) &&
+           memory_.fits({token_id, added.bytes + kept_bytes / 2}, false) &&
+           memory_.fits({0, added.bytes + kept_bytes}, false);
+}
+
+bool TransactionStore::is_large(const IdFamilies::Family& family) const {
+    return families_.count_of(family) > 1 + entries_.size() / LARGE_FAMILY_DIVISOR;
+}
+
+void TransactionStore::evict(std::optional<std::uint64_t> token_id) {
+    const MonoTime now = env_.clock.now();
+    std::optional<IdFamilies::Family> family = families_.largest(token_id);
+    if (family && !is_large(*family)) family.reset();
+    const MonoTime latest = now - (family ? EVICTED_FAMILY_AGE_MIN : EVICTED_ID_AGE_MIN);
+    std::vector<std::pair<MonoTime, std::string_view>> oldest;
+    auto transaction = table().all().begin();
+    MORTAR_ASSERT(table().all().size() == entries_.size());
+    for (const auto& [id, each] : entries_) {
+        const bool is_idle = (transaction++)->second.is_idle();
+        const bool may_go =
+            family ? each.family == family : !token_id || each.charge.token_id == *token_id;
+        if (is_idle && may_go && each.since <= latest) oldest.emplace_back(each.since, id);
+    }
+    const std::size_t count_before = entries_.size();
+    const std::size_t wanted_count =
+        std::min(count_before / EVICTED_ID_DIVISOR + 1, EVICTED_ID_COUNT_MAX);
+    if (oldest.size() < wanted_count) next_eviction_at_ = now + FULL_EVICTION_PAUSE;
+    const auto kept =
+        oldest.begin() + std::min(std::ssize(oldest), static_cast<std::ptrdiff_t>(wanted_count));
+    std::ranges::partial_sort(oldest, kept);
+    oldest.erase(kept, oldest.end());
+    const std::string pattern = family && !oldest.empty() ? id_pattern(oldest[0].second) : "";
+    for (const auto& [since, id] : oldest)
+        try_to_erase(id);
+    MORTAR_SOMETIMES(entries_.size() < count_before, "transaction: ids are evicted");
+    if (now < quiet_until_) return;
+    quiet_until_ = now + EVICTION_WARNING_INTERVAL;
     env_.log.warn("kafka_transactions_full",
                   {{"ids", std::to_string(entries_.size())},
-                   {"evicted", std::to_string(count)},
-                   {"limit", is_token_full ? "one token" : "all ids"},
+                   {"evicted", std::to_string(count_before - entries_.size())},
+                   {"pattern", shown_name(pattern)},
+                   {"limit", token_id ? "one token" : "all ids"},
                    {"advice",
                     "reuse transactional ids, lower kafka_transactional_id_expiration_ms, or raise "
                     "memory_max_bytes"}});
-    return memory_.fits(added, true);
-}
-
-std::size_t TransactionStore::evict_oldest(std::optional<std::uint64_t> token_id) {
-    const MonoTime latest = env_.clock.now() - EVICTED_ID_AGE_MIN;
-    std::set<std::pair<MonoTime, std::string_view>> oldest;
-    for (const auto& [id, each] : entries_) {
-        if (each.since > latest || (token_id && each.charge.token_id != *token_id)) continue;
-        if (at(id).is_idle()) oldest.emplace(each.since, id);
-        if (oldest.size() > EVICTED_ID_COUNT_MAX) oldest.erase(std::prev(oldest.end()));
-    }
-    const std::size_t count_before = entries_.size();
-    for (const auto& [since, id] : oldest)
-        try_to_erase(id);
-    return count_before - entries_.size();
 }
 
 }  // namespace mortar::kafka

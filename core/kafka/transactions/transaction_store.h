@@ -7,13 +7,16 @@
 #pragma once
 
 #include "core/kafka/groups/coordinator.h"
+#include "core/kafka/transactions/id_families.h"
 #include "core/kafka/transactions/transaction_partitions.h"
 
 namespace mortar::kafka {
 
 // By size_of, of the participants of one transaction, so that they fit in a record.
 inline constexpr std::size_t TRANSACTION_BYTES_MAX = 4u << 20;
-// When memory is short, ids that have been idle for so long give way to new ones.
+// When memory is short, the ids of the largest family give way to new ones once they have been idle for so long.
+inline constexpr Duration EVICTED_FAMILY_AGE_MIN = seconds(600);
+// The same for any id, if no family is large.
 inline constexpr Duration EVICTED_ID_AGE_MIN = seconds(3600);
 
 struct TransactionOptions {
@@ -21,6 +24,7 @@ struct TransactionOptions {
     Duration id_expiration = {};  // zero keeps them
     std::size_t bytes_max = 0;    // of the ids of one named token; all may take twice that
     std::int16_t producer_epoch_max = PRODUCER_EPOCH_MAX;
+    std::shared_ptr<MemoryAccount> memory = nullptr;
 };
 
 class TransactionStore {
@@ -41,6 +45,7 @@ class TransactionStore {
         MonoTime offsets_connected_at;
         MonoTime connected_at;
         GroupMemory::Charge charge;
+        std::optional<IdFamilies::Family> family;
     };
 
     TransactionStore(Env& env, Coordinator& groups, TransactionPartitions& partitions,
@@ -88,7 +93,8 @@ class TransactionStore {
     void set_due(Entries::iterator place, MonoTime due);
     void forget(Entries::iterator place);
     // token_id: whose ids may go, or nothing for anyone's.
-    std::size_t evict_oldest(std::optional<std::uint64_t> token_id);
+    void evict(std::optional<std::uint64_t> token_id);
+    bool is_large(const IdFamilies::Family& family) const;
 
     Env& env_;
     Coordinator& groups_;
@@ -97,11 +103,13 @@ class TransactionStore {
     TransactionOptions options_;
     Entries entries_;
     std::uint64_t load_count_ = 0;
-    GroupMemory memory_{options_.bytes_max};
+    GroupMemory memory_{options_.bytes_max, {options_.memory, MemoryUse::TRANSACTIONAL_IDS}};
+    IdFamilies families_;
     std::set<std::pair<MonoTime, std::string_view>> agenda_;
     Event agenda_changed_;
     MonoTime awaited_;  // by wait_until_due
     MonoTime next_eviction_at_;
+    MonoTime quiet_until_;  // about evictions
 };
 
 }  // namespace mortar::kafka

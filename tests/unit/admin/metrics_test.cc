@@ -252,6 +252,10 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_compaction_delayed_writes_total counter
 # HELP mortarmq_group_held_messages Messages that a group has kept from retention for long. mortarmq groups delete frees them.
 # TYPE mortarmq_group_held_messages gauge
+# HELP mortarmq_memory_bytes Memory that this node has charged to its account, by use.
+# TYPE mortarmq_memory_bytes gauge
+# HELP mortarmq_memory_max_bytes The total of that account, memory_max_bytes.
+# TYPE mortarmq_memory_max_bytes gauge
 )");
 }
 

@@ -49,7 +49,7 @@ TEST(Config, takes_every_key_and_prints_what_it_reads_back) {
     ASSERT_TRUE(again.ok()) << again.error().detail;
     EXPECT_EQ(*again, *config);
     EXPECT_EQ(*parse_config(print_config(dev_config())), dev_config());
-    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 36u);
+    EXPECT_EQ(parse_json(print_config(*config))->keys.size(), 37u);
 }
 
 // covers OPS-02, TIM-07
@@ -206,7 +206,9 @@ TEST(Config, every_key_can_be_overridden_with_its_printed_value) {
     const Config wanted =
         *parse_config(R"({"node_id": 4, "client_digests_file": "d", "peer_key_file": "k",
             "tls_cert_file": "c", "tls_key_file": "k", "tls_ca_file": "a", "tls_client": "allow",
-            "tls_kafka": "allow", "advertise_kafka": "mq:9092", "tls_ws": "off", "tls_admin": "require", "tls_peer": "prefer"})");
+            "tls_kafka": "allow", "advertise_kafka": "mq:9092", "tls_ws": "off", "tls_admin": "require", "tls_peer": "prefer",
+            "kafka_client_auth": "requested", "kafka_client_ca_file": "a", "kafka_principal_mapping_rules": "DEFAULT",
+            "kafka_super_users": "User:admin"})");
     const JsonValue printed = *parse_json(print_config(wanted));
     std::vector<ConfigOverride> overrides;
     for (const ConfigKeyInfo& key : all_config_keys()) {

@@ -26,6 +26,15 @@ TEST(MemoryBudgets, hold_the_largest_message_and_leave_room_for_the_fixed_parts)
     }
 }
 
+TEST(MemoryBudgets, state_at_its_limits_fits_beside_the_reserve) {
+    for (const std::uint64_t bound : {MEMORY_BYTES_MIN, 700 * MIB, 2048 * MIB, MEMORY_BYTES_MAX}) {
+        const MemoryBudgets budgets = divide_memory(bound);
+        EXPECT_LT(budgets.reserved_bytes + budgets.state.kafka_group_bytes +
+                      budgets.state.transactional_id_bytes + budgets.state.kafka_producer_bytes,
+                  bound);
+    }
+}
+
 TEST(MemoryBudgets, are_as_documented_by_default) {
     const MemoryBudgets budgets = divide_memory(Config{}.memory_max_bytes);
     EXPECT_EQ(budgets.unfinished_frame_bytes, wire::UNFINISHED_FRAME_BYTES_MAX);

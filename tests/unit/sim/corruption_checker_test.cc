@@ -43,6 +43,18 @@ class CorruptionChecker : public ClusterFixture {
     std::unique_ptr<DiskChecker> checker = make_corruption_checker(state.violations);
 };
 
+TEST_F(CorruptionChecker, remembers_a_flip_in_a_file_whose_name_was_not_durable) {
+    write("file");
+    write("file.tmp");
+    const auto rename = [&](Fiber& fiber) { return disk.rename(fiber, "file.tmp", "file"); };
+    ASSERT_TRUE(cluster.call(broker.node(), "a rename", rename).ok());
+    corrupt("file");
+    write("other");
+    EXPECT_TRUE(disk.corrupt_offsets("file").empty());
+    EXPECT_TRUE(disk.may_be_corrupt("file", FILE_BYTES / 2));
+    EXPECT_FALSE(disk.may_be_corrupt("file", 0));
+}
+
 TEST_F(CorruptionChecker, wants_a_corrupt_journal_reported_only_after_the_conversion) {
     write("identity", "mortarmq identity 1\n");
     write("journal/manifest");

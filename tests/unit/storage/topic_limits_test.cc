@@ -134,7 +134,7 @@ TEST_F(TopicLimits, retention_bytes_counts_no_padding_also_after_restarts_and_fa
     set({{"retention.bytes", std::to_string(4 * LIMIT_BYTES)}});
     world.run_for(seconds(5));
     const std::uint64_t kept_bytes =
-        topic().partitions.at(0).kept_count() * (KIB + RECORD_FIXED_BYTES + 3);
+        topic().partitions.at(0).count_after({}) * (KIB + RECORD_FIXED_BYTES + 3);
     EXPECT_GE(kept_bytes, 4 * LIMIT_BYTES);
     EXPECT_LE(kept_bytes, 4 * LIMIT_BYTES + 80 * KIB);
 }
@@ -147,7 +147,7 @@ TEST_F(TopicLimits, retention_bytes_counts_compacted_records_too) {
     set({{"retention.bytes", std::to_string(MIB)}});
     world.run_for(seconds(5));
     const std::uint64_t kept_bytes =
-        topic().partitions.at(0).kept_count() * (10 * KIB + RECORD_FIXED_BYTES);
+        topic().partitions.at(0).count_after({}) * (10 * KIB + RECORD_FIXED_BYTES);
     EXPECT_GE(kept_bytes, MIB);
     EXPECT_LE(kept_bytes, MIB * 3 / 2);
 }

@@ -75,6 +75,9 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
             },
             "leave the ids of this many topics unused, which older clients may still hold")
         ->range(0, 10'000'000);
+    restore.add_flag("--no-gap", restoring.reuses_positions,
+                     "give new messages the sequences that follow the backup; use it if nothing "
+                     "was published since");
     set_examples(
         restore,
         "  mortarmq restore nightly.mmb --data-dir data                     for mortarmqd --dev\n"

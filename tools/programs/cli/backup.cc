@@ -229,13 +229,26 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
                  displayable((std::filesystem::current_path(ignored) / config->data_dir)
                                  .lexically_normal()
                                  .string()));
+    bool allows_gaps = false;
     const auto read = [&](Fiber& fiber, Env& env, const backup::Source& source,
                           const auto& on_progress) {
-        return backup::restore(fiber, env, *config, source, on_progress,
-                               arguments.skipped_topic_count);
+        Result<Contents> contents =
+            backup::restore(fiber, env, *config, source, on_progress,
+                            {arguments.skipped_topic_count, arguments.reuses_positions});
+        allows_gaps = contents.ok() && contents->manifest().catalog.features().stored_batches;
+        return contents;
     };
     const int exit_code =
         with_archive(options, arguments.file, *input, config->data_dir, "restored", read);
+    if (exit_code == EXIT_DONE && !arguments.reuses_positions) {
+        print_stderr(
+            "{}\n",
+            allows_gaps
+                ? "new messages will follow a large gap, so that no offset of a lost message is "
+                  "used again"
+                : "warning: before storage format 4, new messages get the offsets of the lost "
+                  "ones; reset every position that an application has saved elsewhere");
+    }
     if (exit_code == EXIT_DONE && config->peers.size() > 1)
         print_stderr("restore the same archive on the other two nodes, then start all three\n");
     return exit_code;

@@ -30,6 +30,7 @@ struct Restore {
     std::string config_path;
     std::string data_dir;
     std::optional<std::uint32_t> skipped_topic_count;
+    bool reuses_positions = false;
 };
 int restore_backup(const GlobalOptions& options, const Restore& arguments);
 

@@ -19,6 +19,13 @@ def spoil_version(data):
     return data[:start + 5] + bytes([255 ^ mask[1]]) + data[start + 6:]
 
 
+def frame_heads(data):
+    """The first two bytes of each frame in a read that begins with a frame. One read may hold several responses."""
+    while len(data) >= 6:
+        yield data[4:6]
+        data = data[4 + int.from_bytes(data[:4], "big"):]
+
+
 class Connection:
     def __init__(self, client, server, is_old):
         self.client, self.server, self.is_old = client, server, is_old
@@ -127,7 +134,8 @@ class Proxy:
                     continue
                 if source is connection.client and self.traps.pop("request", False):
                     break
-                if source is connection.server and (meanwhile := self.traps.pop(data[4:6], None)):
+                heads = [head for head in frame_heads(data) if head in self.traps] if source is connection.server else []
+                if heads and (meanwhile := self.traps.pop(heads[0], None)):
                     meanwhile()
                     break
                 if (self.refuses_version_2 or connection.is_old) and source is connection.client:

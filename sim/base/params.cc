@@ -436,15 +436,21 @@ const Draw* earlier_draw(const std::map<std::string, std::uint64_t>& pins, const
         std::uint64_t last_version;
         Draw draw;
     };
-    static const std::map<std::string, Earlier> DRAWS = {
+    // Those of one parameter are in the order of their versions.
+    static const std::multimap<std::string, Earlier> DRAWS = {
         {"format", {7, one_of({1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 5, 6, 6})}},
         {"acceptance", {7, one_of({0, 0, 0, 0, 0, 0, 17, 16, 15, 14, 14, 13,
                                    1, 2, 3, 4, 5, 6, 7,  8,  9,  10, 11, 12})}},
+        {"acceptance",
+         {9, one_of({0, 0, 27, 26, 18, 18, 17, 16, 15, 14, 14, 13, 1,  2,  3,  4,  5,
+                     6, 7, 8,  9,  10, 11, 12, 19, 19, 20, 21, 22, 23, 23, 24, 25, 25})}},
         {"kafka", {9, one_of({0, 0, 1})}}};
     const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
-    const auto found = DRAWS.find(name);
-    if (version == pins.end() || found == DRAWS.end()) return nullptr;
-    return version->second <= found->second.last_version ? &found->second.draw : nullptr;
+    if (version == pins.end()) return nullptr;
+    for (auto [each, end] = DRAWS.equal_range(name); each != end; ++each) {
+        if (version->second <= each->second.last_version) return &each->second.draw;
+    }
+    return nullptr;
 }
 
 }  // namespace

@@ -131,7 +131,7 @@ TEST_F(Backups, a_restore_has_messages_cursors_letters_producers_and_tokens) {
         EXPECT_EQ(consume_values(), Values{"left"});
         for (const std::uint64_t number : {1u, 2u})
             EXPECT_EQ(publish_numbered(number)->sequence, Sequence(number));
-        EXPECT_EQ(publish_numbered(3)->sequence, Sequence(6));
+        EXPECT_GT(publish_numbered(3)->sequence, Sequence(5 + JUMP_SPAN_MIN));
         EXPECT_EQ(client::list_tokens(*fiber, context())->tokens.at(0).name, "shop");
         EXPECT_EQ(purge(), 4u);
         fail_over();

@@ -252,7 +252,7 @@ class Damaged(Case):
         kept = [value for number, value in enumerate(values, 1) if number not in (1, 100, 203, 300)]
         restored = self.expect("orders", kept, *(f"sequence {number} cannot be read" for number in (1, 100, 203, 300)))
         restored.cli("produce", "orders", given="new\n")
-        self.assertEqual(self.consume(restored, "orders")[-1]["sequence"], 301)
+        self.assertGreater(self.consume(restored, "orders")[-1]["sequence"], 300 + 2**32)
         self.assertTrue(restored.cli("consume", "orders", "--group", "new", "--count", 297) == lines_of([*kept, "new"]))
 
     def test_the_records_after_a_destroyed_block_are_found(self):

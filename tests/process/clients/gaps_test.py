@@ -109,7 +109,7 @@ class Current(GapsCase):
             client.purge_topic("huge", force=True)
             letters = [letter.dead_letter().value for letter in client.read("sparse.dlq")]
         self.assertEqual(letters, [b"m%d" % sequence for sequence in sequences_of(sparse)])
-        expected["late"] = {"expired": last_of(huge)}
+        expected["late"] = {"expired": len(sequences_of(huge)), "skipped": last_of(huge) - len(sequences_of(huge))}
         self.cluster.leader().kill()
         self.assertEqual({group: self.totals_without_lag(group) for group in expected}, expected)
 

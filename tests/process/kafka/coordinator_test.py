@@ -53,7 +53,7 @@ class Coordinator(GroupCase):
         self.assertEqual(self.join(owner, "reserved", "orders")["error"], "NONE")
 
     def test_one_token_cannot_fill_the_memory_of_all_groups(self):
-        self.start_with_orders(needs_token=True)
+        self.start_with_orders(needs_token=True, memory_max_bytes=512 << 20)
         self.cluster.create_topic("wide", 100)
         greedy, modest = (self.token(name, "--consume", "*") for name in ("greedy", "modest"))
         client, offsets = self.connect(greedy), [{"index": index, "metadata": "m" * 4000} for index in range(100)]

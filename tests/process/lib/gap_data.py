@@ -130,5 +130,5 @@ def restore_with_gaps(cluster, topics=None):
     cluster.kill()
     for node in cluster.nodes:
         shutil.rmtree(node.data)
-        cluster.cli("restore", archive, "--config", node.config)
+        cluster.cli("restore", archive, "--config", node.config, "--no-gap")
     return cluster.start()

@@ -526,7 +526,7 @@ TEST_F(KafkaListener, abandoned_groups_leave_memory_for_those_that_exist) {
     run([&](Fiber& fiber) {
         Client client = connect(fiber);
         Code code = client.commit("old");
-        for (int i = 0; i < 200 && code == Code::NONE; ++i)
+        for (int i = 0; i < 600 && code == Code::NONE; ++i)
             code = client.commit(std::string(30'000, 'g') + std::to_string(i));
         EXPECT_EQ(code, Code::INVALID_COMMIT_OFFSET_SIZE);
         EXPECT_EQ(client.commit("old", 1), Code::NONE);
@@ -539,7 +539,7 @@ TEST_F(KafkaListener, deleting_a_topic_frees_its_offsets_and_then_their_groups) 
     run([&](Fiber& fiber) {
         Client client = connect(fiber);
         Code code = Code::NONE;
-        for (int i = 0; i < 2000 && code == Code::NONE; ++i)
+        for (int i = 0; i < 12'000 && code == Code::NONE; ++i)
             code = client.commit(std::to_string(i / 4), i % 4, 4096);
         EXPECT_EQ(code, Code::INVALID_COMMIT_OFFSET_SIZE);
         client.replace_topic();

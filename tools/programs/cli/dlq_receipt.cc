@@ -1,5 +1,7 @@
 #include "tools/programs/cli/dlq_receipt.h"
 
+#include "core/base/cleanup_policy.h"
+
 namespace mortar::cli {
 namespace {
 
@@ -31,8 +33,11 @@ Result<ReplayFate> find_replay(Fiber& fiber, const client::QueryContext& context
     if (!described.ok()) return ReplayFate::UNKNOWN;
     if (receipt.partition.value >= described->partitions.size()) return ReplayFate::LOST;
     const wire::PartitionDescription& partition = described->partitions[receipt.partition.value];
-    return partition.is_available && partition.last_seq < receipt.sequence ? ReplayFate::LOST
-                                                                           : ReplayFate::UNKNOWN;
+    // A restored partition has a gap there once it is written again. Compaction leaves gaps too.
+    const bool is_in_gap = read.ok() && partition.first_seq <= receipt.sequence &&
+                           !cleanup_policy(described->settings).compacts && !read->empty();
+    const bool is_lost = partition.last_seq < receipt.sequence || is_in_gap;
+    return partition.is_available && is_lost ? ReplayFate::LOST : ReplayFate::UNKNOWN;
 }
 
 }  // namespace mortar::cli

@@ -11,7 +11,7 @@ Result<void> restore_whole_site(Site& site, ByteSpan archive,
         Site::power_off(*broker);
         broker->node().disk().wipe();
         broker->on_wiped();
-        MORTAR_TRY(site.restore(*broker, archive, skipped_topic_count));
+        MORTAR_TRY(site.restore(*broker, archive, {skipped_topic_count}));
     }
     return site.restart_all();
 }

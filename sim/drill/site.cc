@@ -102,23 +102,22 @@ Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
 }
 
 Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
-                           std::optional<std::uint32_t> skipped_topic_count) {
+                           const backup::RestoreOptions& restoring) {
     Env env = broker.node().env();
     BrokerOptions options = broker.options();
     if (broker.configure) broker.configure(options);
     const Config& config = options.config;
-    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr,
-                               {skipped_topic_count}));
+    MORTAR_TRY(backup::restore(fiber, env, config, archive_source(archive), nullptr, restoring));
     return {};
 }
 
 Result<void> Site::restore(BrokerNode& broker, ByteSpan archive,
-                           std::optional<std::uint32_t> skipped_topic_count) {
+                           const backup::RestoreOptions& restoring) {
     watch_->on_disk_edited();
     broker.node().restart();
-    Result<void> restored = cluster_->call(
-        broker.node(), "the archive is restored",
-        [&](Fiber& fiber) { return restore(fiber, broker, archive, skipped_topic_count); });
+    Result<void> restored =
+        cluster_->call(broker.node(), "the archive is restored",
+                       [&](Fiber& fiber) { return restore(fiber, broker, archive, restoring); });
     power_off(broker);
     return restored;
 }

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "core/backup/restore.h"
 #include "sim/drill/drills.h"
 
 namespace mortar::sim {
@@ -27,9 +28,9 @@ class Site {
     Result<void> remove(BrokerNode& broker, const std::string& path);
     // Restores the archive on a node that is down, and cuts its power at once.
     Result<void> restore(BrokerNode& broker, ByteSpan archive,
-                         std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
+                         const backup::RestoreOptions& restoring = {});
     static Result<void> restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
-                                std::optional<std::uint32_t> skipped_topic_count = std::nullopt);
+                                const backup::RestoreOptions& restoring = {});
     // Both end with a healthy cluster. After fail_over, another node leads.
     Result<void> restart_all();
     Result<void> fail_over();

@@ -260,7 +260,9 @@ void restore_during_a_commit(Trial& trial, Site& site) {
     for (const auto& broker : trial.cluster.brokers()) {
         broker->node().disk().wipe();
         broker->on_wiped();
-        if (!trial.talk.require(site.restore(*broker, *archive))) return;
+        // The model predicts every offset, and the clock would decide those after a gap.
+        if (!trial.talk.require(site.restore(*broker, *archive, {.reuses_positions = true})))
+            return;
     }
     start_cluster(trial);
     note_ended(trial, transaction, is_decided);

@@ -186,6 +186,9 @@ void write_partition(JsonWriter& writer, const PartitionStatus& partition) {
     const bool is_only_closed = partition.is_closed && !partition.is_quarantined;
     writer.key("state").string(is_only_closed ? "closed" : state_name(partition.is_quarantined));
     writer.key("first_seq").number(partition.first_seq.value);
+    if (const std::uint64_t jumped = partition.jumps.jumped_between(
+            Sequence(partition.first_seq.value - 1), partition.commit_seq.value_or(Sequence{})))
+        writer.key("gap_sequences").number(jumped);
     writer.key("size_bytes").number(partition.size_bytes);
     partition.progress.write_json(writer);
     writer.end_object();

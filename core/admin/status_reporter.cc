@@ -188,7 +188,7 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
         if (partition == nullptr || !partition->is_end_known()) {
             status.committed.reset();
         } else if (status.committed) {
-            *status.committed += partition->commit_seq().value;
+            *status.committed += partition->used_between({}, partition->commit_seq());
         }
         for (const Partition* log :
              {partition, find_companion(*sources.partitions, topic, PartitionIndex(i))}) {
@@ -196,7 +196,9 @@ TopicStatus topic_summary(const StatusSources& sources, const Topic& topic) {
             if (log->is_quarantined()) status.is_quarantined = true;
             status.size_bytes += log->log().stats().size_bytes;
         }
-        status.removed += topic.retention.trimmed_through(i).value;
+        const Sequence trimmed = topic.retention.trimmed_through(i);
+        status.removed +=
+            partition == nullptr ? trimmed.value : partition->used_between({}, trimmed);
     }
     status.retention = topic.retention.policy;
     status.is_compacted = topic.cleanup.compacts;

@@ -30,9 +30,8 @@ std::string describe_guesses(const GuessedOutcomes& guessed) {
     return text;
 }
 
-wire::ManageResult loss_result(Sequence through, Sequence last) {
-    return {.removed_count = through.value,
-            .kept_count = sequence_distance(through, std::max(through, last))};
+wire::ManageResult loss_result(const Partition& partition, Sequence through, Sequence last) {
+    return {.removed_count = through.value, .kept_count = partition.used_between(through, last)};
 }
 
 Result<void> check_confirmed(const wire::Manage& request, Sequence through, Sequence trimmed) {
@@ -73,7 +72,8 @@ Result<wire::ManageResult> GiveUpHandler::execute(Fiber& fiber, PartitionKey key
     const Sequence end = partition->end().last;
     partition = partitions_.find(log);
     if (!partition->is_quarantined()) {
-        if (is_confirmed && request.lost_through <= trimmed) return loss_result(trimmed, end);
+        if (is_confirmed && request.lost_through <= trimmed)
+            return loss_result(*partition, trimmed, end);
         return make_error(ErrorCode::OUT_OF_RANGE,
                           "the partition is not quarantined, so there is nothing to give up");
     }
@@ -107,8 +107,10 @@ Result<wire::ManageResult> GiveUpHandler::fill_holes(Fiber& fiber, PartitionKey 
     const Sequence trimmed = MORTAR_TRY(trimmed_through(key));
     const Partition* partition = partitions_.find(key);
     if (partition == nullptr) return changed_meanwhile(key);
-    wire::ManageResult loss =
-        loss_result(trimmed, plan.log == key ? plan.last : partition->end().last);
+    const Sequence last = std::max(trimmed, plan.log == key ? plan.last : partition->end().last);
+    // The plan's counts include the jumps.
+    wire::ManageResult loss{.removed_count = trimmed.value,
+                            .kept_count = sequence_distance(trimmed, last)};
     const PartitionCompaction& state =
         metadata_.catalog().find_topic(key.topic_id)->compaction.of(key.partition.value);
     loss.kept_count -=
@@ -133,7 +135,7 @@ Result<wire::ManageResult> GiveUpHandler::trim(Fiber& fiber, PartitionKey key, P
     if (partition == nullptr) return changed_meanwhile(key);
     const Sequence end = partition->end().last;
     const Sequence through = std::max(MORTAR_TRY(lost_through(key, log, plan)), trimmed);
-    const wire::ManageResult loss = loss_result(through, log == key ? plan.last : end);
+    const wire::ManageResult loss = loss_result(*partition, through, log == key ? plan.last : end);
     if (request.action != wire::ManageAction::GIVE_UP) return loss;
     MORTAR_TRY(check_confirmed(request, through, trimmed));
     MORTAR_TRY(offline.prepare(plan.node_id));

@@ -1,5 +1,5 @@
 // What each action on a topic asks, shows for confirmation, and reports.
-import { alter, changedFields, messageCount, purge } from "./changes.js";
+import { alter, changedFields, mayHaveJump, messageCount, purge } from "./changes.js";
 import { actionDialog, reasonOf } from "./dialog.js";
 import { checkbox, facts, field, input, make, notice, select } from "../../core/admin/page/dom.js";
 import { unwrap } from "./message.js";
@@ -57,9 +57,10 @@ export function purgeDialog(cluster, name, refresh) {
     const topic = await cluster.describeTopic(name);
     const dropsUnsettled = drops.checked;
     if (messageCount(topic) === 0) throw new Error("the topic has no messages");
+    const extent = mayHaveJump(topic) ? "all messages" : `up to ${many(messageCount(topic), "message")}`;
     return {
       verb: "Purge",
-      summary: [paragraph(`This removes up to ${many(messageCount(topic), "message")}, ${dropsUnsettled ? "including" : "except"} those that a group has not settled. They cannot be restored.`),
+      summary: [paragraph(`This removes ${extent}, ${dropsUnsettled ? "including" : "except"} those that a group has not settled. They cannot be restored.`),
         paragraph("Messages that are published from now on stay.")],
       async run() {
         const { removed, kept, hold } = await purge(cluster, topic, dropsUnsettled);

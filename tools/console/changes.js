@@ -29,6 +29,10 @@ function manageRequest(topic, action, fields, { maxAgeMs, maxBytes, whenSettled,
 /** @param {Topic} topic */
 export const messageCount = (topic) => topic.partitions.reduce((sum, { first, last }) => sum + last + 1 - first, 0);
 
+// Whether messageCount may include the gap after a restore.
+/** @param {Topic} topic */
+export const mayHaveJump = (topic) => topic.partitions.some(({ first, last }) => last + 1 - first >= 2 ** 32);
+
 /** @type {(before: Retention, after: Retention) => number} */
 export const changedFields = (before, after) => POLICY_FIELDS.reduce((bits, name, index) => (before[name] === after[name] ? bits : bits | (1 << index)), 0);
 
@@ -49,8 +53,9 @@ export function purge(cluster, topic, dropsUnsettled) {
   for (const { last } of partitions) writer.u64(last);
   return change(cluster, writer, (result) => {
     // The broker's count of removed messages leaves out those of an attempt whose response was lost.
-    const kept = skipToPolicy(result).skip(POLICY_BYTES + 8).u64();
-    return { removed: messageCount(topic) - kept, kept, hold: readHold(result) };
+    const removed = skipToPolicy(result).skip(POLICY_BYTES).u64();
+    const kept = result.u64();
+    return { removed: mayHaveJump(topic) ? removed : messageCount(topic) - kept, kept, hold: readHold(result) };
   });
 }
 

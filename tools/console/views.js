@@ -1,7 +1,7 @@
 // The console's views. Each shows the state at the moment it was opened.
 import { purgeDialog, retentionDialog } from "./actions.js";
 import { browser } from "./browser.js";
-import { messageCount } from "./changes.js";
+import { mayHaveJump, messageCount } from "./changes.js";
 import { Kind, describeKafkaGroup, listKafkaGroups } from "./directory.js";
 import { deleteGroupDialog, kafkaSeekDialog, seekDialog } from "./group_actions.js";
 import { numberingButton, usesOffsets } from "./numbering.js";
@@ -77,7 +77,7 @@ export async function topicView(cluster, route, refresh) {
       ...(isLetters ? [] : [numberingButton(route, isKafka), button("Publish…", () => publishDialog(cluster, topic, isKafka, refresh))]),
       button("Change retention…", () => retentionDialog(cluster, topic, refresh)), button("Purge…", () => purgeDialog(cluster, name, refresh))),
     facts([
-      [!topic.compacts ? "Messages" : isKafka ? "Offsets" : "Sequences", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
+      [!topic.compacts && !mayHaveJump(topic) ? "Messages" : isKafka ? "Offsets" : "Sequences", number(messageCount(topic))], ["Size", size(partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))],
       ["Partitions", number(partitions.length)], ["Retention", policyText(topic.retention, topic.compacts)], ["Settings", topic.settings.join(", ") || "defaults"],
       ["Groups", groupLinks(groups.all.filter((group) => group.topic === name))],
       isLetters ? ["Source", linkTo("topic", name.slice(0, -".dlq".length))] : ["Dead letters", linkTo("topic", `${name}.dlq`)],

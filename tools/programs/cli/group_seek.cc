@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "tools/programs/cli/kafka_groups.h"
+#include "tools/programs/cli/message_count.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -29,7 +30,7 @@ void print_moves(const Session& session, const PositionOptions& options,
              {old_column, existed ? ordered_json(before.partitions[index].next_seq.value - shift)
                                   : ordered_json()},
              {new_column, position.sequence.value - shift},
-             {"lag", last_seq.value + 1 - position.sequence.value}});
+             {"lag", message_count(last_seq.value + 1 - position.sequence.value)}});
     }
     print_table(session.options, {"partition", old_column, new_column, "lag"}, rows);
     if (options.takes_offset() && !options.uses_offsets)

@@ -9,6 +9,7 @@
 #include "core/client/queries.h"
 #include "core/meta/catalog.h"
 #include "tools/programs/cli/connection_notes.h"
+#include "tools/programs/cli/message_count.h"
 #include "tools/programs/cli/topic_progress.h"
 
 namespace mortar::cli {
@@ -31,6 +32,8 @@ ordered_json topic_json(const std::string& name, const wire::TopicDescription& t
                               {"commit_seq", partition.last_seq.value},
                               {"size_bytes", partition.size_bytes},
                               {"state", partition.is_available ? "active" : "unavailable"}});
+        if (message_count(partition.last_seq.value + 1 - partition.first_seq.value).is_null())
+            partitions.back()["gap_sequences"] = nullptr;
         if (!partition.progress.is_empty())
             partitions.back().update(progress_json(partition.progress));
     }

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include "tools/programs/cli/kafka_groups.h"
+#include "tools/programs/cli/message_count.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
 
@@ -53,7 +54,7 @@ void print_kafka_moves(const GlobalOptions& options, const ordered_json& group,
         rows.push_back({{"partition", position.partition.value},
                         {"old_offset", old_offsets[position.partition.value]},
                         {"offset", offset},
-                        {"lag", last_seq.value - offset}});
+                        {"lag", message_count(last_seq.value - offset)}});
     }
     print_table(options, {"partition", "old_offset", "offset", "lag"}, rows);
 }

@@ -120,7 +120,10 @@ ordered_json partition_row(const ordered_json& partition, bool uses_offsets) {
     const auto first = partition.value("first_seq", std::uint64_t{1});
     const ordered_json& last = partition.at("commit_seq");
     ordered_json count;
-    if (!last.is_null()) count = std::max(last.get<std::uint64_t>() + 1, first) - first;
+    const ordered_json jumped = partition.value("gap_sequences", ordered_json(0));
+    if (!last.is_null() && !jumped.is_null())
+        count =
+            std::max(last.get<std::uint64_t>() + 1, first) - first - jumped.get<std::uint64_t>();
     ordered_json row = {{"partition", partition.at("partition")},
                         {uses_offsets ? "start_offset" : "first", uses_offsets ? first - 1 : first},
                         {uses_offsets ? "end_offset" : "last", last},

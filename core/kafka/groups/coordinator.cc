@@ -28,18 +28,23 @@ void Coordinator::stop() {
 
 Code Coordinator::open(Fiber& fiber, CoordinatorLog::Use use) {
     if (groups_.is_stopped()) return Code::NOT_COORDINATOR;
-    const Result<void> opened = log_.open(fiber, use);
+    const Result<void> opened = open_and_adopt(fiber, use);
     if (groups_.is_stopped()) return Code::NOT_COORDINATOR;
-    if (opened.ok()) groups_.adopt_stored_groups();
     // The client's connection is being closed, so the code only has to end the request.
     if (!check_authorization(metadata_, fiber).ok()) return Code::COORDINATOR_NOT_AVAILABLE;
     return coordinator_code(opened.ok() ? term_.check_lease() : opened);
 }
 
 Result<void> Coordinator::load(Fiber& fiber) {
-    MORTAR_TRY(log_.open(fiber, CoordinatorLog::Use::READ));
-    if (!groups_.is_stopped()) groups_.adopt_stored_groups();
-    return {};
+    return open_and_adopt(fiber, CoordinatorLog::Use::READ);
+}
+
+Result<void> Coordinator::open_and_adopt(Fiber& fiber, CoordinatorLog::Use use) {
+    while (true) {
+        MORTAR_TRY(log_.open(fiber, use));
+        if (groups_.is_stopped() || groups_.adopt_stored_groups()) return {};
+        env_.scheduler.yield_if_due(fiber);
+    }
 }
 
 void Coordinator::keep_log(Fiber& fiber) {

@@ -31,6 +31,7 @@ class Coordinator {
 
   private:
     Result<void> load(Fiber& fiber);
+    Result<void> open_and_adopt(Fiber& fiber, CoordinatorLog::Use use);
     void keep_log(Fiber& fiber);
 
     Env& env_;

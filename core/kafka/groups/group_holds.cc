@@ -5,6 +5,29 @@
 #include "core/kafka/protocol/shown_name.h"
 
 namespace mortar::kafka {
+namespace {
+
+// An offset equals the sequence of the message before it.
+SettledRange settled_in(const Result<TopicView::Range>& range, const CommittedOffset& committed) {
+    if (committed.offset < 0) return {};
+    const Sequence through(static_cast<std::uint64_t>(committed.offset));
+    // A consumer whose offset is beyond the end may start again at the beginning.
+    if (!range.ok() || through > range->partition->end().last) return {};
+    return {Sequence(static_cast<std::uint64_t>(committed.lowest_offset)),
+            std::min(through, range->last)};
+}
+
+// Only the union of the ranges matters, and those of most groups overlap.
+void add_settled(std::vector<SettledRange>& ranges, const SettledRange& added) {
+    if (added.through <= added.start_after) return;
+    if (ranges.empty() || added.start_after > ranges.back().through ||
+        added.through < ranges.back().start_after)
+        return ranges.push_back(added);
+    ranges.back() = {std::min(ranges.back().start_after, added.start_after),
+                     std::max(ranges.back().through, added.through)};
+}
+
+}  // namespace
 
 std::uint64_t removed_from(const TopicView& view, const Topic& topic, PartitionIndex partition,
                            std::uint64_t offset) {
@@ -99,12 +122,21 @@ std::optional<std::vector<KafkaGroups::Progress>> GroupHolds::progress_in(const 
         progress.released = released;
         progress.slowest_group = shown_name(group).append(KAFKA_GROUP_SUFFIX);
     };
+    // There can be millions of offsets, so nothing is looked up for a single one.
+    std::vector<Result<TopicView::Range>> ranges;
+    const Offsets no_offsets;
     for (const std::string_view group : parts_.topics.groups_of(topic)) {
+        const StoredGroup* stored = parts_.log.table().find(group);
+        const Offsets& offsets = stored == nullptr ? no_offsets : stored->offsets;
+        auto next = offsets.lower_bound({topic.topic_id, PartitionIndex(0)});
         for (PartitionIndex at(0); at.value < topic.partition_count; at = at.next()) {
-            const SettledRange settled = settled_by(group, {topic.topic_id, at});
+            const PartitionKey key{topic.topic_id, at};
+            if (ranges.size() == at.value) ranges.push_back(parts_.view.range_of(key));
+            const SettledRange settled = next != offsets.end() && next->first == key
+                                             ? settled_in(ranges[at.value], (next++)->second)
+                                             : SettledRange();
             hold(group, at, settled.through);
-            if (settled.through > settled.start_after)
-                partitions[at.value].settled.push_back(settled);
+            add_settled(partitions[at.value].settled, settled);
         }
     }
     drop_stored();
@@ -125,16 +157,10 @@ const CommittedOffset* GroupHolds::find_offset(std::string_view group, Partition
     return found == stored->offsets.end() ? nullptr : &found->second;
 }
 
-// An offset equals the sequence of the message before it.
 SettledRange GroupHolds::settled_by(std::string_view group, PartitionKey key) const {
     const CommittedOffset* committed = find_offset(group, key);
-    if (committed == nullptr || committed->offset < 0) return {};
-    const Sequence through(static_cast<std::uint64_t>(committed->offset));
-    const Result<TopicView::Range> range = parts_.view.range_of(key);
-    // A consumer whose offset is beyond the end may start again at the beginning.
-    if (!range.ok() || through > range->partition->end().last) return {};
-    return {Sequence(static_cast<std::uint64_t>(committed->lowest_offset)),
-            std::min(through, range->last)};
+    return committed == nullptr ? SettledRange()
+                                : settled_in(parts_.view.range_of(key), *committed);
 }
 
 std::vector<TopicId> GroupHolds::take_changed_topics() {

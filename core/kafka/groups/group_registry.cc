@@ -14,6 +14,7 @@ namespace mortar::kafka {
 namespace {
 
 constexpr Duration FULL_WARNING_INTERVAL = seconds(60);
+constexpr std::size_t ADOPTED_GROUP_COUNT_MAX = 1024;  // without a pause
 constexpr std::size_t MEMBER_ID_PREFIX_BYTES_MAX = 255;
 
 }  // namespace
@@ -29,9 +30,17 @@ GroupRegistry::GroupRegistry(Env& env, const MetadataLog& metadata, const GroupO
       rng_(env_.rng.stream(fmt::format("kafka.members.{}", env_.clock.now().ns))) {}
 
 // Groups that are running go on as they are when the log is read again.
-void GroupRegistry::adopt_stored_groups() {
-    if (adopted_load_ == log_.load_count()) return;
-    for (const auto& [name, stored] : log_.table().groups()) {
+bool GroupRegistry::adopt_stored_groups() {
+    if (adopted_load_ == log_.load_count()) return true;
+    if (next_adopted_.first != log_.load_count()) next_adopted_ = {log_.load_count(), {}};
+    const auto& all = log_.table().groups();
+    std::size_t count = 0;
+    for (auto at = all.lower_bound(next_adopted_.second); at != all.end(); ++at) {
+        const auto& [name, stored] = *at;
+        if (count++ == ADOPTED_GROUP_COUNT_MAX) {
+            next_adopted_.second = name;
+            return false;
+        }
         if (groups_.contains(name)) continue;
         std::unique_ptr<GroupProtocol> members = decode_group(stored);
         if (!members) env_.log.error("kafka_offsets_undecodable", {{"group", shown_name(name)}});
@@ -46,6 +55,7 @@ void GroupRegistry::adopt_stored_groups() {
         recharge(group);
     }
     adopted_load_ = log_.load_count();
+    return true;
 }
 
 void GroupRegistry::fail_waiting() {

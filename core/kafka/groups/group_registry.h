@@ -56,8 +56,8 @@ class GroupRegistry {
     GroupRegistry(Env& env, const MetadataLog& metadata, const GroupOptions& options,
                   CoordinatorLog& log, GroupTopics& topics, GroupHolds& holds);
 
-    // Call it whenever the log has been opened.
-    void adopt_stored_groups();
+    // Call it whenever the log has been opened. False if there are more, so that the caller can let other fibers run first.
+    bool adopt_stored_groups();
     bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
     // Requests that wait for other members get NOT_COORDINATOR.
     void fail_waiting();
@@ -120,6 +120,8 @@ class GroupRegistry {
     Rng rng_;
     Groups groups_;
     std::uint64_t adopted_load_ = 0;
+    // The load that is being adopted, and the first of its groups that is left.
+    std::pair<std::uint64_t, std::string> next_adopted_;
     GroupMemory memory_{options_.bytes_max, {options_.memory, MemoryUse::KAFKA_GROUPS}};
     std::set<std::pair<MonoTime, std::string>> agenda_;
     Event agenda_changed_;

@@ -9,6 +9,7 @@ namespace {
 constexpr Duration COMPLETION_SAVE_DELAY = milliseconds(500);
 constexpr Duration FULL_EVICTION_PAUSE = seconds(10);
 constexpr Duration EVICTION_WARNING_INTERVAL = seconds(60);
+constexpr std::size_t ADOPTED_ID_COUNT_MAX = 1024;  // without a pause
 // An eviction looks at every id, so it takes this part of them.
 constexpr std::size_t EVICTED_ID_DIVISOR = 32;
 constexpr std::size_t EVICTED_ID_COUNT_MAX = 8192;
@@ -29,27 +30,40 @@ Duration visit_interval(const Transaction& transaction, Duration measured, Durat
 }  // namespace
 
 Code TransactionStore::open(Fiber& fiber, CoordinatorLog::Use use) {
-    const Code code = groups_.open(fiber, use);
-    if (code == Code::NONE && !is_open()) adopt_table();
-    return code;
+    while (true) {
+        const Code code = groups_.open(fiber, use);
+        if (code != Code::NONE || is_open() || adopt_table()) return code;
+        env_.scheduler.yield_if_due(fiber);
+    }
 }
 
-void TransactionStore::adopt_table() {
-    load_count_ = log_.load_count();
-    for (auto each = entries_.begin(); each != entries_.end();) {
-        const auto current = each++;
-        if (table().find(current->first) == nullptr) forget(current);
+bool TransactionStore::adopt_table() {
+    if (next_adopted_.first != log_.load_count()) {
+        next_adopted_ = {log_.load_count(), {}};
+        for (auto each = entries_.begin(); each != entries_.end();) {
+            const auto current = each++;
+            if (table().find(current->first) == nullptr) forget(current);
+        }
+        // This comes before any request, because the producer's next batch or marker would join them.
+        for (const auto& [key, open] : log_.unmarked_commits())
+            partitions_.commit_orphan(key, open);
     }
-    // This comes before any request, because the producer's next batch or marker would join them.
-    for (const auto& [key, open] : log_.unmarked_commits())
-        partitions_.commit_orphan(key, open);
     const Stored committed = Stored::decided({});
-    for (const auto& [id, transaction] : table().all()) {
+    std::size_t count = 0;
+    for (auto each = table().all().lower_bound(next_adopted_.second); each != table().all().end();
+         ++each) {
+        const auto& [id, transaction] = *each;
+        if (count++ == ADOPTED_ID_COUNT_MAX) {
+            next_adopted_.second = id;
+            return false;
+        }
         on_new_state(id, committed);
         MORTAR_SOMETIMES(transaction.is_ending(), "transaction: a leader inherits a decision");
         if (transaction.is_ending()) set_due(entries_.find(id), env_.clock.now());
     }
+    load_count_ = log_.load_count();
     agenda_changed_.notify_all();
+    return true;
 }
 
 // --- changes

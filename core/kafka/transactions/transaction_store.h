@@ -86,7 +86,8 @@ class TransactionStore {
   private:
     using Entries = std::map<std::string, Entry, std::less<>>;
 
-    void adopt_table();
+    // False if there are more ids, so that the caller can let other fibers run first.
+    bool adopt_table();
     void on_new_state(std::string_view id, const Stored& stored);
     Stored append(std::string_view id, ByteSpan record);
     void recharge(std::string_view id);
@@ -103,6 +104,8 @@ class TransactionStore {
     TransactionOptions options_;
     Entries entries_;
     std::uint64_t load_count_ = 0;
+    // The load that is being adopted, and the first of its ids that is left.
+    std::pair<std::uint64_t, std::string> next_adopted_;
     GroupMemory memory_{options_.bytes_max, {options_.memory, MemoryUse::TRANSACTIONAL_IDS}};
     IdFamilies families_;
     std::set<std::pair<MonoTime, std::string_view>> agenda_;

@@ -183,7 +183,9 @@ class Losses(Case):
         self.assertEqual(self.rows(), rows)
         self.write(["k0:"], "--tombstone")
         self.compact()
-        self.assertEqual(self.rows(), [*rows[1:], "202 k0 1", "203 end 0"])
+        last = self.partition()["last"]
+        self.assertGreater(last, 1 << 32)
+        self.assertEqual(self.rows(), [*rows[1:], f"{last - 1} k0 1", f"{last} end 0"])
 
     def check_lost_chunk(self, node_count):
         self.start_with_table(node_count, key_count=600)

@@ -295,6 +295,7 @@ class LaggingNode(LossCase):
         leader.kill()
         self.cli("produce", "y", given="under another leader\n")
         leader.start()
+        self.wait_until(lambda: leader.status().get("leader_id"), "the node to return")
         self.give_up()
         self.assertEqual((self.values()[0], self.values()[-1]), ("first", "new"))
         self.assertEqual(self.cli("consume", "x", "--group", "native", "--count", 1), "new\n")

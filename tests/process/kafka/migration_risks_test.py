@@ -88,12 +88,12 @@ class Moves(RiskCase):
         self.start(name="small", memory_max_bytes=512 << 20)
         self.create("t", partition_count=100)
         offsets = [kafka.TopicPartition("t", partition, 0, "m" * 4000) for partition in range(100)]
-        for number in range(40):
-            with contextlib.closing(self.consumer(f"large{number:02}", **self.there)) as consumer:
+        for number in range(160):
+            with contextlib.closing(self.consumer(f"large{number % 4}{number // 4:02}", **self.there)) as consumer:
                 consumer.commit(offsets=offsets, asynchronous=False)
         self.migrate("check", code=1, says="leave groups out with --exclude-group")
-        self.migrate("check", "--exclude-group", "large[123]*", says="this run leaves out 30 groups")
-        self.migrate("copy", "--once", "--exclude-group", "large[123]*", says="; 10 groups")
+        self.migrate("check", "--exclude-group", "large[123]*", says="this run leaves out 120 groups")
+        self.migrate("copy", "--once", "--exclude-group", "large[123]*", says="; 40 groups")
         self.migrate("check", "--exclude-group", "large[123]*")
         self.migrate(*PROMOTE, code=4, says="the memory for Kafka groups is full")
         self.migrate(*PROMOTE, "--exclude-group", "large[123]*")

@@ -223,7 +223,7 @@ class Slow(TransactionCase):
         topics = [{"name": "wide", "partitions": [{"index": index, "metadata": "m" * 4000} for index in range(100)]}]
         errors = [self.ask("TxnOffsetCommit", 5, group=f"g{number}", topics=topics, **producer)["topics"][0]["partitions"][0]["error"] for number in range(11)]
         self.assertEqual(errors, ["NONE"] * 10 + [INVALID_COMMIT_OFFSET_SIZE])
-        self.assertIn("POLICY_VIOLATION", (self.ask("InitProducerId", transactional_id=f"{number:032767}")["error"] for number in range(200)))
+        self.assertIn("POLICY_VIOLATION", (self.ask("InitProducerId", transactional_id=f"{number:032767}")["error"] for number in range(2000)))
         self.assertEqual(self.end(producer), "NONE")
         self.assertEqual(self.end(self.begin()), "NONE")
         self.client = self.connect(self.token("modest", "--publish", "x"))

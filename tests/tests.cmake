@@ -8,7 +8,8 @@ function(mortar_test_program target)
   mortar_compile_in_batches(${target} 20)
   mortar_precompile_headers(GTEST ${target})
   # GoogleTest's macros expand to code that these warnings dislike, and that takes longer to optimise than to run.
-  target_compile_options(${target} PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than -Og)
+  target_compile_options(${target} PRIVATE -Wno-sign-conversion -Wno-conversion -Wno-frame-larger-than -Og
+    $<$<CONFIG:Release>:-g0>)
 endfunction()
 
 # Unit, property and golden tests are grouped by the directory that they test: tests/unit/log and tests/property/log form the

@@ -212,7 +212,10 @@ void Partition::count_unflushed(std::uint64_t bytes) {
 
 void Partition::feed_windows(const Record& record, Sequence sequence) {
     const WindowUpdate update(record, sequence);
+    const bool had_many_producers = has_many_producers();
     windows_.apply(update);
+    // Or a copy that was only prepared would double the memory of a flood of producers.
+    if (!had_many_producers) release_committed_windows();
     if (committed_windows_ != nullptr) committed_windows_->on_appended(update);
     count_producers();
 }

@@ -49,7 +49,7 @@ endfunction()
 function(mortar_optimize_lightly)
   mortar_precompile_headers(LIGHT ${ARGN})
   foreach(target ${ARGN})
-    target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-O1>
+    target_compile_options(${target} PRIVATE "$<$<CONFIG:Release>:-O1;-g0>"
       # At -O1 gcc takes the value of an empty std::optional for used.
       $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
   endforeach()

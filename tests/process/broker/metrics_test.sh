@@ -44,6 +44,7 @@ seq -f 'line %g' $lines >"$work/lines"
 publish_through orders "$work/lines" $((lines / 3)) 64 replace_leader || fail "publishing through a kill -9"
 lines=$(wc -l <"$work/lines")
 mq consume orders --group billing --count $rejected --reject --timeout 60 >"$work/rejected" || fail "rejecting"
+: >"$work/consumed"
 mq consume orders --group billing --timeout 10 >"$work/consumed" 2>"$work/err" &
 consumer_pid=$!
 while [ "$(wc -l <"$work/consumed")" -lt $((lines / 3)) ] && kill -0 $consumer_pid 2>/dev/null; do sleep 0.01; done
@@ -83,7 +84,7 @@ done
 [[ $leader =~ ^[123]$ ]] || { fail "these nodes tell of topics: '$leader'"; exit 1; }
 for n in 1 2 3; do
     lint "$work/page$n"
-    [ "$(grep -c '^# TYPE mortarmq_' "$work/page$n")" -eq 53 ] || fail "the page of node $n has not 53 metrics"
+    [ "$(grep -c '^# TYPE mortarmq_' "$work/page$n")" -eq 55 ] || fail "the page of node $n has not 55 metrics"
 done
 [ "$(grep -v '^#' "$work/page$leader" | sed 's/ [^ ]*$//' | sort | uniq -d | wc -l)" -eq 0 ] || fail "a series stands there twice"
 expect mortarmq_topic_messages_produced_total 'topic="orders"}' $((lines + late))

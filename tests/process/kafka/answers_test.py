@@ -8,7 +8,7 @@ from kafka_case import BIN, main
 from rights_case import RightsCase, allow
 
 # isort: split
-from batches import batch
+from batches import batch, read_batches
 from log_requests import one, only_partition
 from security_scenarios import DENY, GROUP, PREFIXED
 
@@ -136,12 +136,15 @@ class DeniedTopics(AnswersCase):
                       allow("app", "Read", "orders.cards") | {"permission": DENY})
 
     def test_a_pattern_reads_the_other_topics_and_names_the_denied_one(self) -> None:
-        login = ("security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-256", "sasl.username=app", "sasl.password=pencil")
-        consumer = self.background("consumer", "kcat", "-b", self.cluster.bootstrap, *(f"-X{each}" for each in login), "-Xauto.offset.reset=earliest",
-                                   "-E", "-u", "-f", r"%t\n", "-G", "g", "^orders.*")
-        self.wait_until(lambda: len(consumer.lines()) >= 5 and "Topic authorization failed" in consumer.errors.read_text(), "records and an error")
-        self.assertEqual(consumer.lines(), ["orders"] * 5)
-        self.assertIn("orders.cards", consumer.errors.read_text())
+        """As a consumer of a pattern does it. denied_pattern_test.py runs a real one."""
+        user = self.as_user("app")
+        matched = sorted(topic["name"] for topic in user.call("Metadata", 8, topics=None)["topics"])
+        self.assertEqual(matched, ["orders", "orders.cards"])
+        self.assertEqual(self.join(user, "g", *matched)["error"], "NONE")
+        fetched = user.call("Fetch", topics=[each for name in matched for each in one(name, offset=0)])
+        found = {topic["name"]: (each["error"], [record["value"] for _, records in read_batches(each["records"] or b"") for record in records])
+                 for topic in fetched["topics"] for each in topic["partitions"]}
+        self.assertEqual(found, {"orders": ("NONE", [b"a", b"b", b"c", b"d", b"e"]), "orders.cards": ("TOPIC_AUTHORIZATION_FAILED", [])})
 
     def test_a_subscription_holds_only_what_its_user_may_read(self) -> None:
         self.assertEqual(self.join(self.as_user("app"), "g", "orders", "orders.cards")["error"], "NONE")

@@ -119,6 +119,8 @@ Result<MutationBody> MirrorAdmin::declaration(const wire::DeclareMirror& request
     if (request.topic_id != TopicId(0) && (topic == nullptr || topic->topic_id != request.topic_id))
         return make_error(ErrorCode::UNKNOWN_TOPIC, "the mirror was deleted");
     if (topic == nullptr) {
+        if (is_reserved_topic_name(request.topic))
+            return make_error(ErrorCode::INVALID_TOPIC, RESERVED_NAME_REFUSAL);
         settings[SETTING_MIRROR_SOURCE] = request.source;
         settings[SETTING_MIRROR_CREATED] = std::to_string(clock_.wall_unix_ms());
         return MutationBody(

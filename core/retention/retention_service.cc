@@ -5,6 +5,7 @@
 
 #include "core/fiber/deadline.h"
 #include "core/meta/topic_comparison.h"
+#include "core/retention/size_preview.h"
 
 namespace mortar {
 namespace {
@@ -90,7 +91,11 @@ Result<Positions> RetentionService::beyond_limits(Fiber& fiber, const Topic& top
     while (env_.clock.now() < deadline) {
         limits.begin_round();
         Positions through = MORTAR_TRY(limits.beyond_limits(fiber, topic));
-        if (!limits.is_counting(topic.topic_id)) return through;
+        if (!limits.is_counting(topic.topic_id)) {
+            std::ranges::transform(through, size_removal_max(partitions_, topic), through.begin(),
+                                   [](Sequence own, Sequence any) { return std::max(own, any); });
+            return through;
+        }
         MORTAR_TRY(env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, COUNTING_PAUSE)));
     }
     return make_error(ErrorCode::QUORUM_LOST, "the topic's records are still being counted: retry");

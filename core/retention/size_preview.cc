@@ -1,0 +1,78 @@
+#include "core/retention/size_preview.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "core/retention/log_trimmer.h"
+#include "core/retention/size_limit.h"
+
+namespace mortar {
+namespace {
+
+// If the log begins between two marks of the tally, this counts from the earlier one.
+std::uint64_t record_bytes_max(const Partition& partition) {
+    const RecordTally& tally = partition.tally();
+    return tally.bytes_between(tally.known_after(), tally.last());
+}
+
+// The size to which the largest partitions would shrink if pieces were tiny. Nothing if the topic fits.
+std::optional<std::uint64_t> shrunk_bytes(std::vector<std::uint64_t> sizes, std::uint64_t room) {
+    std::ranges::sort(sizes);
+    for (std::size_t i = 0; i < sizes.size(); ++i) {
+        const std::uint64_t share = room / (sizes.size() - i);
+        if (sizes[i] > share) return share;
+        room -= sizes[i];
+    }
+    return std::nullopt;
+}
+
+// The first end of a record that is known to be followed by fewer bytes, which must be more than 0.
+Sequence first_end_before_fewer(const RecordTally& tally, std::uint64_t bytes) {
+    const auto bytes_after = [&tally](std::uint64_t sequence) {
+        return tally.bytes_between(Sequence(sequence), tally.last());
+    };
+    const auto first_below = [&](std::uint64_t bound) {
+        std::uint64_t low = tally.known_after().value;
+        for (std::uint64_t high = tally.last().value; low < high;) {
+            const std::uint64_t middle = low + (high - low) / 2;
+            if (bytes_after(middle) < bound) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        return low;
+    };
+    // A sequence between two marks has the count of the next mark.
+    const std::uint64_t at_mark = bytes_after(first_below(bytes));
+    return at_mark == 0 ? tally.last() : Sequence(first_below(at_mark) - 1);
+}
+
+}  // namespace
+
+Positions size_removal_max(PartitionTable& partitions, const Topic& topic) {
+    Positions through(topic.partition_count);
+    const std::uint64_t kept_min = partition_bytes_min(topic);
+    if (kept_min == 0) return through;
+    std::vector<std::uint64_t> sizes(topic.partition_count);
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        if (const Partition* partition = partitions.find({topic.topic_id, PartitionIndex(i)}))
+            sizes[i] = record_bytes_max(*partition);
+    }
+    const std::optional<std::uint64_t> level =
+        shrunk_bytes(sizes, topic.retention.policy.max_bytes);
+    for (std::uint16_t i = 0; level && i < topic.partition_count; ++i) {
+        if (sizes[i] <= *level) continue;
+        const Partition& partition = *partitions.find({topic.topic_id, PartitionIndex(i)});
+        // A piece goes only while its partition is above that level, and only if kept_min bytes follow it.
+        const std::uint64_t piece_bytes_max = 2 * limited_segment_bytes(topic, partition.log());
+        const Sequence too_far = first_end_before_fewer(partition.tally(), kept_min);
+        through[i] = Sequence(std::max<std::uint64_t>(too_far.value, 1) - 1);
+        if (*level > piece_bytes_max)
+            through[i] = std::min(
+                through[i], first_end_before_fewer(partition.tally(), *level - piece_bytes_max));
+    }
+    return through;
+}
+
+}  // namespace mortar

@@ -24,7 +24,7 @@ constexpr std::array ACCEPTANCE_TESTS = {accept_age_limit,         accept_size_l
                                          accept_directory_parts,   accept_bad_blocks,
                                          accept_batches,           accept_gaps,
                                          accept_compaction,        accept_restored_positions,
-                                         accept_state_memory};
+                                         accept_state_memory,      accept_promotion};
 
 static_assert(ACCEPTANCE_TESTS.size() == ACCEPTANCE_NAMES.size());
 
@@ -51,13 +51,14 @@ Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
     std::map<std::string, std::uint64_t> pins(of_run.all().begin(), of_run.all().end());
     if (test == accept_kafka_groups || test == accept_corrupt_offsets || test == accept_batches ||
         test == accept_compaction || test == accept_restored_positions ||
-        test == accept_state_memory) {
+        test == accept_state_memory || test == accept_promotion) {
         pins["kafka"] = 1;
         pins["kafka_join_delay_ms"] = 0;
     }
     if (test == accept_corrupt_offsets || test == accept_state_memory) pins["nodes"] = 1;
     if (test == accept_batches || test == accept_gaps || test == accept_compaction ||
-        test == accept_restored_positions || test == accept_state_memory)
+        test == accept_restored_positions || test == accept_state_memory ||
+        test == accept_promotion)
         pins["format"] = FORMAT_STARTS_AT_4;
     return {0, pins};
 }

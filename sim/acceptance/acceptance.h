@@ -45,6 +45,7 @@ Result<void> accept_batches(Site& site);
 Result<void> accept_compaction(Site& site);
 Result<void> accept_restored_positions(Site& site);
 Result<void> accept_state_memory(Site& site);
+Result<void> accept_promotion(Site& site);
 
 // Part of accept_election_rules.
 Result<void> expect_late_votes_to_be_safe(Site& site);

@@ -39,7 +39,7 @@ inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit
                                                 "directory-parts",   "bad-blocks",
                                                 "batches",           "gaps",
                                                 "compaction",        "restored-positions",
-                                                "state-memory"};
+                                                "state-memory",      "promotion"};
 
 inline constexpr std::array SATURATION_NAMES = {"narrow-links", "slow-disks",     "distant-nodes",
                                                 "wide-topic",   "many-producers", "many-groups"};

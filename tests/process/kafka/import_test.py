@@ -72,6 +72,7 @@ class Operation(OperationCase):
         self.start().create_topic("ordinary")
         topic = self.declare()
         self.declare(b"ordinary", refusal="not a mirror")
+        self.declare(b"__consumer_offsets", refusal="the name is reserved")
         self.declare(source=b"elsewhere", refusal="another cluster")
         self.declare(setting=b"mirror.fault", refusal="not a topic setting")
 
@@ -126,7 +127,12 @@ class Program(MigrationCase):
         self.start(kafka_initial_rebalance_delay_ms=0)
         for command in re.findall(r"^mortarmq-migrate (.*)", GUIDE.read_text(), re.MULTILINE):
             words = command.replace("kafka:9092", self.source[1]).replace("mq1,mq2,mq3", self.cluster.addresses).split()
+            if words[-1] == "&":
+                copier = self.background(f"copy{len(self.programs)}", BIN / "mortarmq-migrate", *words[:-1])
+                continue
             self.run_program(BIN / "mortarmq-migrate", *words, *(["--wait", "0"] if "promote" in words else []))
+            if "promote" in words:
+                self.assertEqual(copier.finish(), 1 if "--rehearsal" in words else 0)
         self.kcat("-P", "-t", "orders", given="d\n")
         self.assertEqual(self.read_in_group("billing", "orders", "-f", "%o %s\n"), "2 c\n3 d\n")
 

@@ -235,6 +235,26 @@ class Logins(RiskCase):
         self.migrate_with_scram(*PROMOTE, "--topic", "t", says="ACLs and users could not be seen")
         self.assertEqual(self.read_in_group("billing", "t"), "b\nc\n")
 
+    def test_a_denial_that_hides_a_topic_or_a_group(self) -> None:
+        for topic in ("cards", "vault.keys"):
+            self.create(topic)
+        self.set_password(self.source_admin, "anna", "secret")
+        self.allow("anna", ("TOPIC", "*", "READ"), ("TOPIC", "*", "DESCRIBE_CONFIGS"), ("GROUP", "*", "DESCRIBE"), ("BROKER", "kafka-cluster", "DESCRIBE"))
+        self.allow("anna", ("TOPIC", "cards", "DESCRIBE"), ("GROUP", "billing", "DESCRIBE"), permission="DENY")
+        self.allow("*", ("TOPIC", "vault.*", "ALL"), permission="DENY")
+        self.allow("shop", ("TOPIC", "t", "ALL"), ("TOPIC", "absent", "ALL"), ("TOPIC", "*", "DESCRIBE"), permission="DENY")
+        self.log_in(f"127.0.0.1:{self.server.sasl_port}", "SCRAM-SHA-512", "anna", "secret")
+        for command in (("check",), ("copy", "--once"), PROMOTE):
+            self.migrate_with_scram(*command, code=4, says="cannot read the offsets of group billing")
+        self.source += ["--exclude-group", "billing"]
+        self.migrate_with_scram("copy", "--once")
+        cards, vault = "DENY User:anna from * DESCRIBE Topic:LITERAL:cards", "DENY User:* from * ALL Topic:PREFIXED:vault."
+        for command, code, expected in ((("check",), 0, [vault, cards]), (("check", "--topic", "t"), 0, []), (PROMOTE, 1, [vault, cards]),
+                                        ((*PROMOTE, "--exclude", "cards"), 1, [vault]), ((*PROMOTE, "--exclude", "cards", "--exclude", "v*"), 0, [])):
+            report = self.migrate_with_scram(*command, code=code)
+            self.assertEqual([line.split('"')[1] for line in report.splitlines() if line.startswith("risk: ")], expected, command)
+        self.assertEqual(self.topics_here(), {"t": "active"})
+
     def test_acls_are_copied_and_users_are_listed(self) -> None:
         self.start(name="guarded", needs_token=True, kafka_initial_rebalance_delay_ms=0)
         login = {"security_protocol": "SASL_PLAINTEXT", "sasl_mechanism": "PLAIN", "sasl_username": "token", "sasl_password": self.cluster.token}

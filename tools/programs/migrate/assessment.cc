@@ -38,12 +38,32 @@ void assess_topic(const TopicPair& topic, Findings& findings) {
     }
 }
 
+bool is_pattern(const std::string& name) {
+    return name.find_first_of("*?[") != name.npos;
+}
+
+bool may_cover_selected_topic(const Options& options, const SourceAcl& acl) {
+    if (!acl.binding.is_prefix && !acl.is_for_all_names()) return options.selects(acl.binding.name);
+    const std::string prefix = acl.binding.is_prefix ? acl.binding.name : "";
+    const auto excludes_all = [&prefix](const std::string& pattern) {
+        return pattern.ends_with('*') && matches_any({pattern}, prefix);
+    };
+    // A hidden topic that --topic names in full is an error anyway.
+    return std::ranges::none_of(options.excluded, excludes_all) &&
+           (options.topics.empty() || std::ranges::any_of(options.topics, is_pattern));
+}
+
 void assess_sight(const Options& options, const SourceAccess& access, Findings& findings) {
+    for (const SourceAcl& acl : access.hiding_acls) {
+        if (may_cover_selected_topic(options, acl))
+            findings.add(Risk::UNSEEN,
+                         fmt::format("the source hides the topics of its ACL \"{}\" from its "
+                                     "user, so they would stay behind: use a user that no ACL "
+                                     "denies them to, name them in --exclude",
+                                     acl.text));
+    }
     const std::string topics =
         "the source may hide topics: give its user Read and DescribeConfigs on all topics";
-    const auto is_pattern = [](const std::string& name) {
-        return name.find_first_of("*?[") != name.npos;
-    };
     if (access.may_hide_topics && options.topics.empty()) {
         findings.add(Risk::UNSEEN, topics + ", name the topics in --topic");
     } else if (access.may_hide_topics && std::ranges::any_of(options.topics, is_pattern)) {

@@ -52,7 +52,8 @@ class Copier {
         while (true) {
             const Result<void> done = copy_until_done();
             if (done.ok()) break;
-            if (ends_copy(done.error()) || has_lost_patience()) return done.error();
+            if (ends_copy(done.error()) || is_denied_groups_ || has_lost_patience())
+                return done.error();
             note_once("resuming", done.error().detail);
             pump_.reset();
             comparer_.doubt();
@@ -117,7 +118,10 @@ class Copier {
         }
         // Records go on while a coordinator of the source is away.
         Result<void> copied = copy_groups();
-        if (options_.once && is_done()) return copied;
+        if (options_.once && is_done()) {
+            is_denied_groups_ = copied.is(ErrorCode::NOT_AUTHORIZED);
+            return copied;
+        }
         note_once("groups", copied.ok() ? "" : copied.error().detail);
         return {};
     }
@@ -306,6 +310,7 @@ class Copier {
     std::map<std::string, SourceGroup::Offsets> copied_offsets_;
     std::size_t group_count_ = 0;
     std::size_t refused_group_count_ = 0;
+    bool is_denied_groups_ = false;  // in the last round of --once, so a repetition would not help
     std::map<std::string, std::string> notes_;
     SteadyClock::time_point shown_at_;
     SteadyClock::time_point advanced_at_ = SteadyClock::now();

@@ -92,11 +92,15 @@ void warn_of_users(const SourceAccess& access, std::span<const std::string> know
     for (const std::string& user : known)
         users.erase(user);
     for (const std::string& user : users)
-        findings.warn(fmt::format(
-            "user {} has no password here: set one if it logs in with SCRAM or PLAIN", user));
+        findings.warn(
+            fmt::format("user {} has no password here: set one if it logs in with SCRAM or PLAIN, "
+                        "but not for a certificate",
+                        user));
     for (const std::string& user : without_rights)
-        findings.warn(fmt::format(
-            "user {} is named in no ACL of the source, and MortarMQ has no super users", user));
+        findings.warn(
+            fmt::format("user {} is named in no ACL of the source: if it is a super user there, "
+                        "name it in kafka_super_users",
+                        user));
     if (!access.scram_users && !access.acls.empty())
         findings.warn(
             "users that no ACL names could not be seen: listing them needs librdkafka 2.2 or later "
@@ -109,6 +113,11 @@ Result<void> assess_logins(const Migration& migration, const SourceAccess& acces
                            Findings& findings) {
     using enum SourceAccess::AclSight;
     if (access.acl_sight == DOUBTFUL) findings.warn(ACLS_ARE_DOUBTFUL);
+    if (migration.source.uses_certificate())
+        findings.warn(
+            "the source takes client certificates, and the settings for them are not copied: set "
+            "kafka_client_auth, kafka_client_ca_file, kafka_principal_mapping_rules and "
+            "kafka_super_users on every node");
     const bool is_hidden = access.acl_sight == HIDDEN;
     if (!is_hidden && access.acls.empty() && !access.scram_users) {
         if (migration.source.uses_login())

@@ -296,7 +296,13 @@ Result<std::vector<SourceGroup>> Source::read_groups(const std::vector<std::stri
             skipped_groups_.push_back(name);
         }
     }
-    MORTAR_TRY(fill_group_offsets(groups));
+    const Result<void> filled = fill_group_offsets(groups);
+    if (filled.is(ErrorCode::NOT_AUTHORIZED))
+        return make_error(ErrorCode::NOT_AUTHORIZED,
+                          filled.error().detail +
+                              "; the source's user needs Describe on each group that "
+                              "--exclude-group does not name");
+    MORTAR_TRY(filled);
     return groups;
 }
 

@@ -73,6 +73,7 @@ class Source {
     // It retries by itself. It knows more about hidden groups after list_groups.
     Result<SourceAccess> describe_access();
     bool uses_login() const { return connection_.contains("sasl.username"); }
+    bool uses_certificate() const;
 
   private:
     Result<void> open_clients();
@@ -87,6 +88,9 @@ class Source {
     // Empty for a topic that does not exist.
     Result<Properties> settings_of(rd_kafka_ResourceType_t type, const std::string& name);
     Result<std::vector<SourceAcl>> list_acls();
+    Result<std::vector<SourceAcl>> find_hiding_acls(std::span<const SourceAcl> acls);
+    // The topic need not exist.
+    Result<bool> may_describe_topic(const std::string& name);
     std::optional<std::vector<std::string>> list_scram_users();
 
     Properties connection_;

@@ -79,6 +79,7 @@ Result<SourceAccess> Source::describe_access() {
     if (!retry(read_acls).ok()) access.acl_sight = HIDDEN;
     // Whoever may list the ACLs may also list all users and groups.
     if (access.acl_sight != HIDDEN) access.scram_users = list_scram_users();
+    access.hiding_acls = MORTAR_TRY(find_hiding_acls(access.acls));
     if (access.acl_sight == COMPLETE) return access;
     // The search for a coordinator must not create __consumer_offsets.
     access.may_hide_groups = access.may_hide_topics;
@@ -91,6 +92,43 @@ Result<SourceAccess> Source::describe_access() {
     access.may_hide_groups = probed.is(ErrorCode::NOT_AUTHORIZED);
     if (!access.may_hide_groups) MORTAR_TRY(probed);
     return access;
+}
+
+bool Source::uses_certificate() const {
+    return connection_.contains("ssl.keystore.location") ||
+           connection_.contains("ssl.certificate.location") ||
+           connection_.contains("ssl.certificate.pem");
+}
+
+// Only the source knows which name and address it gives this user, so it is asked about each topic that is denied to anyone.
+// A denied group needs no such test: it is still listed, and then its offsets are refused with an error.
+Result<std::vector<SourceAcl>> Source::find_hiding_acls(std::span<const SourceAcl> acls) {
+    std::vector<SourceAcl> hiding;
+    std::map<std::string, bool> is_visible;
+    for (const SourceAcl& acl : acls) {
+        const wire::ImportedAcl& denial = acl.binding;
+        if (!denial.is_denial || denial.resource_type != RD_KAFKA_RESOURCE_TOPIC ||
+            (denial.operation != RD_KAFKA_ACL_OPERATION_ALL &&
+             denial.operation != RD_KAFKA_ACL_OPERATION_DESCRIBE))
+            continue;
+        const std::string name = acl.is_for_all_names() ? PROBED_NAME : denial.name;
+        const auto probe = [&]() -> Result<void> {
+            is_visible.emplace(name, MORTAR_TRY(may_describe_topic(name)));
+            return {};
+        };
+        if (!is_visible.contains(name)) MORTAR_TRY(retry(probe));
+        if (!is_visible.at(name)) hiding.push_back(acl);
+    }
+    return hiding;
+}
+
+Result<bool> Source::may_describe_topic(const std::string& name) {
+    const Owned<rd_kafka_topic_t> topic(
+        rd_kafka_topic_new(committed_->get(), name.c_str(), nullptr), rd_kafka_topic_destroy);
+    if (topic == nullptr) return true;  // no topic can have that name
+    const auto metadata = MORTAR_TRY(committed_->fetch_metadata(topic.get(), timeout_ms_));
+    return metadata->topic_cnt != 1 ||
+           metadata->topics[0].err != RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
 }
 
 Result<Properties> Source::settings_of(rd_kafka_ResourceType_t type, const std::string& name) {

@@ -13,6 +13,8 @@ struct SourceAcl {
     wire::ImportedAcl binding;
     std::string text;     // in Kafka's terms
     std::string refusal;  // why it cannot exist in MortarMQ, or empty
+
+    bool is_for_all_names() const { return !binding.is_prefix && binding.name == "*"; }
 };
 
 struct SourceAccess {
@@ -25,6 +27,7 @@ struct SourceAccess {
     AclSight acl_sight = AclSight::COMPLETE;
     std::vector<SourceAcl> acls = {};
     std::optional<std::vector<std::string>> scram_users = {};  // nothing if they cannot be listed
+    std::vector<SourceAcl> hiding_acls = {};  // denials on topics that this user may not describe
     bool may_hide_topics = false;
     bool may_hide_groups = false;
 };

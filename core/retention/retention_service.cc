@@ -92,7 +92,8 @@ Result<Positions> RetentionService::beyond_limits(Fiber& fiber, const Topic& top
         limits.begin_round();
         Positions through = MORTAR_TRY(limits.beyond_limits(fiber, topic));
         if (!limits.is_counting(topic.topic_id)) {
-            std::ranges::transform(through, size_removal_max(partitions_, topic), through.begin(),
+            const Positions of_any = MORTAR_TRY(size_removal_max(fiber, partitions_, topic));
+            std::ranges::transform(through, of_any, through.begin(),
                                    [](Sequence own, Sequence any) { return std::max(own, any); });
             return through;
         }

@@ -48,9 +48,7 @@ Sequence first_end_before_fewer(const RecordTally& tally, std::uint64_t bytes) {
     return at_mark == 0 ? tally.last() : Sequence(first_below(at_mark) - 1);
 }
 
-}  // namespace
-
-Positions size_removal_max(PartitionTable& partitions, const Topic& topic) {
+Positions bounds_by_tally(PartitionTable& partitions, const Topic& topic) {
     Positions through(topic.partition_count);
     const std::uint64_t kept_min = partition_bytes_min(topic);
     if (kept_min == 0) return through;
@@ -71,6 +69,25 @@ Positions size_removal_max(PartitionTable& partitions, const Topic& topic) {
         if (*level > piece_bytes_max)
             through[i] = std::min(
                 through[i], first_end_before_fewer(partition.tally(), *level - piece_bytes_max));
+    }
+    return through;
+}
+
+}  // namespace
+
+Result<Positions> size_removal_max(Fiber& fiber, PartitionTable& partitions, const Topic& topic) {
+    Positions through = bounds_by_tally(partitions, topic);
+    // No piece ends inside a batch. If the batch cannot be read, the bound is only less tight.
+    for (std::uint16_t i = 0; i < topic.partition_count; ++i) {
+        Partition* partition = partitions.find({topic.topic_id, PartitionIndex(i)});
+        if (partition == nullptr || partition->is_closed() || partition->is_quarantined() ||
+            through[i] <= partition->trimmed().last || through[i] >= partition->readable_seq())
+            continue;
+        const Result<RecordBatch> read =
+            partition->read(fiber, through[i].next(), partition->readable_seq(), 1);
+        if (read.is(ErrorCode::CANCELLED)) return read.error();
+        if (read.ok() && !read->records.empty())
+            through[i] = std::min(through[i], Sequence(read->records.front().sequence.value - 1));
     }
     return through;
 }

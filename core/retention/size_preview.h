@@ -1,6 +1,7 @@
 // The most that retention.bytes can remove from a topic, whichever node leads. A leader removes whole pieces of its own segments,
 // and each node divides a log differently, so one node's plan is no such bound.
-// Errors: none. The topic's records must have been counted, and none of them compacted.
+// Errors:   CANCELLED. The topic's records must have been counted, and none of them compacted.
+// Suspends: size_removal_max.
 #pragma once
 
 #include "core/meta/catalog.h"
@@ -9,6 +10,6 @@
 namespace mortar {
 
 // The last sequence of each partition that may go, or 0.
-Positions size_removal_max(PartitionTable& partitions, const Topic& topic);
+Result<Positions> size_removal_max(Fiber& fiber, PartitionTable& partitions, const Topic& topic);
 
 }  // namespace mortar

@@ -63,10 +63,12 @@ class Operation(OperationCase):
         self.start()
         topic = self.declare()
         for cli in (self.cluster.cli, by_client_port):
-            for problem, state in ((b"", "mirror-copying"), (b"it is gone", "mirror-stopped")):
+            for problem, state in ((b"", "copying"), (b"it is gone", "stopped")):
                 self.report(topic, 12, problem)
                 row = cli("topics", "list", "--wide").rstrip("\n").split("\t")
-                self.assertEqual((row[2], row[-1]), (state, "12"))
+                self.assertEqual((row[2], *row[-2:]), ("active", state, "12"))
+        self.assertEqual(self.cluster.cli("topics", "list", says="t: read-only mirror: stopped, lag 12: it is gone"), "t\t1\tactive\t1\n")
+        self.assertIn("t 1 mirror-stopped 1", self.on_terminal("topics", "list"))
 
     def test_a_mirror_takes_only_what_continues_it(self):
         self.start().create_topic("ordinary")

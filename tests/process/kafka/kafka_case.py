@@ -1,7 +1,9 @@
 """The base of tests that use Kafka clients on real brokers. The first argument of the test program is BIN."""
 
+import contextlib
 import json
 import os
+import pty
 import signal
 import subprocess
 import sys
@@ -117,6 +119,17 @@ class KafkaCase(unittest.TestCase):
         report = f"{command[0]} ... {command[-6:]} ended with {done.returncode}: {done.stdout[-2000:]}\n{done.stderr[-4000:]}"
         self.assertTrue(done.returncode == code and says in done.stdout + done.stderr, report)
         return done.stdout
+
+    def on_terminal(self, *arguments):
+        ours, theirs = pty.openpty()
+        output = b""
+        with self.cluster.popen(*arguments, stdout=theirs, stderr=theirs) as process, contextlib.suppress(OSError):
+            os.close(theirs)
+            while chunk := os.read(ours, 4096):
+                output += chunk
+        os.close(ours)
+        self.assertEqual(process.returncode, 0, output)
+        return " ".join(output.decode().split())
 
     def kcat(self, *arguments, **options):
         return self.run_program("kcat", "-b", self.cluster.bootstrap, *arguments, **options)

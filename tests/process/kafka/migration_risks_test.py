@@ -24,8 +24,8 @@ class RiskCase(KafkaSourceCase):
 
     def topics_here(self) -> dict[str, str]:
         """Their states by their names."""
-        rows = [line.split("\t") for line in self.cluster.cli("topics", "list").splitlines()]
-        return {row[0]: row[2] for row in rows if not row[0].startswith("$")}
+        rows = [line.split("\t") for line in self.cluster.cli("topics", "list", "--wide").splitlines()]
+        return {row[0]: f"mirror-{row[8]}" if row[8:] and row[8] != "-" else row[2] for row in rows if not row[0].startswith("$")}
 
 
 class Moves(RiskCase):

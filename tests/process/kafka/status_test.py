@@ -4,8 +4,6 @@
 import contextlib
 import hashlib
 import json
-import os
-import pty
 import shutil
 import socket
 import struct
@@ -62,17 +60,6 @@ class Status(KafkaCase):
         *samples, free = (line.removeprefix("mortarmq_kafka_") for line in lines if line.startswith("mortarmq_kafka_"))
         self.assertRegex(free, r"^groups_free_bytes [1-9]\d*$")
         return samples
-
-    def on_terminal(self, *arguments):
-        ours, theirs = pty.openpty()
-        output = b""
-        with self.cluster.popen(*arguments, stdout=theirs, stderr=theirs) as process, contextlib.suppress(OSError):
-            os.close(theirs)
-            while chunk := os.read(ours, 4096):
-                output += chunk
-        os.close(ours)
-        self.assertEqual(process.returncode, 0, output)
-        return " ".join(output.decode().split())
 
     def test_a_group_beside_a_native_one_of_the_same_name(self):
         self.start_with_orders()

@@ -95,7 +95,7 @@ void prefer_leaders_list(Fiber& fiber, const Session& session, ordered_json& top
         std::any_of(topics.begin(), topics.end(), is_mirror) ? "the state of mirrors" : "held_by");
 }
 
-ordered_json topic_row(const ordered_json& topic, bool is_json) {
+ordered_json topic_row(const ordered_json& topic, const GlobalOptions& options) {
     const ordered_json size = field_or_null(topic, "size_bytes");
     const ordered_json retention = field_or_null(topic, "retention");
     ordered_json row = {{"name", topic.at("topic")},  {"partitions", topic.at("partitions")},
@@ -103,16 +103,26 @@ ordered_json topic_row(const ordered_json& topic, bool is_json) {
                         {"size_bytes", size},         {"removed", field_or_null(topic, "removed")},
                         {"retention", retention}};
     if (is_mirror(topic)) row["mirror"] = topic.at("mirror");
-    if (is_json) return row;
+    if (options.json) return row;
     const ordered_json mirror = field_or_null(topic, "mirror");
-    if (is_mirror(topic) && row.at("state") == "active")
-        row["state"] = "mirror-" + as_column(field_or_null(mirror, "state"));
+    row["mirror_state"] = field_or_null(mirror, "state");
+    // Scripts select topics by the piped state.
+    if (is_mirror(topic) && row.at("state") == "active" && is_for_person(options))
+        row["state"] = "mirror-" + as_column(row.at("mirror_state"));
     row["mirror_lag"] = field_or_null(mirror, "lag");
     row["size"] = size_column(size);
     if (retention.is_object())
         row["retention"] = policy_text(policy_of(retention), retention.contains("compact"));
     row["held_by"] = holder_column(retention);
     return row;
+}
+
+void explain_mirrors(const ordered_json& rows) {
+    for (const ordered_json& row : rows) {
+        if (!is_mirror(row)) continue;
+        print_stderr("{}: ", as_column(row.at("name")));
+        explain_mirror(row.at("mirror"));
+    }
 }
 
 // A 0.1.0 broker removes nothing, and reports neither first_seq nor size_bytes.
@@ -140,7 +150,7 @@ int topics_describe(Fiber& fiber, Session& session, const TopicsDescribe& argume
     const AdminPage page = fetch_topic(fiber, session, arguments.name);
     if (const auto* refusal = std::get_if<AdminRefusal>(&page)) return report(*refusal);
     const ordered_json& topic = std::get<ordered_json>(page);
-    ordered_json summary = topic_row(topic, session.options.json);
+    ordered_json summary = topic_row(topic, session.options);
     ordered_json rows = ordered_json::array();
     std::uint64_t total = 0;
     bool is_total_known = true;
@@ -199,12 +209,14 @@ int topics_list(Fiber& fiber, Session& session, const TopicsList& arguments) {
     for (const ordered_json& topic : topics) {
         const std::string name = topic.at("topic");
         if (arguments.all || !name.ends_with(DLQ_SUFFIX))
-            rows.push_back(topic_row(topic, session.options.json));
+            rows.push_back(topic_row(topic, session.options));
     }
     std::vector<const char*> columns = {"name", "partitions", "state", "created_epoch"};
     if (arguments.wide) columns.insert(columns.end(), {"size", "removed", "retention", "held_by"});
-    if (arguments.wide && has_mirror) columns.push_back("mirror_lag");
+    if (arguments.wide && has_mirror) columns.insert(columns.end(), {"mirror_state", "mirror_lag"});
     print_table(session.options, columns, rows);
+    if (!arguments.wide && !session.options.json && !is_for_person(session.options))
+        explain_mirrors(rows);
     return EXIT_DONE;
 }
 

@@ -117,6 +117,13 @@ class SingleNode(LoginCase):
         for client in self.dial(), self.as_holder(None):
             self.assertEqual((self.plain_login(client, ROOT_TOKEN), self.user_of(client)), ("NONE", "all rights"))
 
+    def test_a_rule_that_matches_nobody_requires_a_certificate_and_sasl(self) -> None:
+        self.start_with_certificates(kafka_principal_mapping_rules="RULE:none//")
+        self.check_refused(self.admin, "the client did not use SASL")
+        self.check_refused(None, "it sent no certificate")
+        client = self.as_holder(self.shop)
+        self.assertEqual((self.plain_login(client, ROOT_TOKEN), self.user_of(client)), ("NONE", "all rights"))
+
     def test_a_certificate_gets_no_right_of_a_token(self) -> None:
         self.start_with_certificates(kafka_principal_mapping_rules="RULE:^CN=([^,]*).*$/$1/", kafka_super_users="User:admin")
         self.cluster.cli("tokens", "create", "operator", "--administer", "*")

@@ -245,7 +245,8 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
             "{}\n",
             allows_gaps
                 ? "new messages will follow a large gap, so that no offset of a lost message is "
-                  "used again"
+                  "used again; a Spark job with maxOffsetsPerTrigger stalls there until it has run "
+                  "without that option"
                 : "warning: before storage format 4, new messages get the offsets of the lost "
                   "ones; reset every position that an application has saved elsewhere");
     }

@@ -9,6 +9,8 @@ Quota::Claim::Claim(std::shared_ptr<Quota> quota, std::uint64_t amount,
                     std::function<void()> on_granted)
     : quota_(std::move(quota)), requested_(amount), on_granted_(std::move(on_granted)) {
     if (quota_ == nullptr) return;
+    // Nothing tells a quota when other holders free the account, and its own holders may be stuck.
+    if (!quota_->waiting_.empty()) quota_->grant_waiting();
     if (quota_->waiting_.empty() && quota_->fits(*this)) {
         quota_->grant(*this);
         return;

@@ -31,6 +31,19 @@ TEST_F(NodeMemory, claims_get_what_the_state_leaves) {
     EXPECT_EQ(account->used_bytes(MemoryUse::TRAFFIC), 250U);
 }
 
+TEST_F(NodeMemory, a_claim_that_met_a_full_account_holds_up_no_other_once_there_is_room) {
+    const auto quota = std::make_shared<Quota>(800, traffic());
+    const Quota::Claim stuck(quota, 300);
+    state.set(700);
+    const Quota::Claim early(quota, 100);
+    ASSERT_FALSE(early.is_granted());
+    state.set(0);
+    const Quota::Claim late(quota, 100);
+    EXPECT_TRUE(early.is_granted());
+    EXPECT_TRUE(late.is_granted());
+    EXPECT_EQ(account->used_bytes(MemoryUse::TRAFFIC), 500U);
+}
+
 TEST_F(NodeMemory, a_claim_that_is_alone_never_waits_and_is_charged_in_full) {
     state.set(1000);
     const Quota::Claim claim(std::make_shared<Quota>(100, traffic()), 300);

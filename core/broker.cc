@@ -731,6 +731,10 @@ const Delivery* Broker::delivery() const {
     return parts_->office == nullptr ? nullptr : parts_->office->delivery();
 }
 
+const Partition* Broker::partition(PartitionKey key) const {
+    return parts_->storage.partitions()->find(key);
+}
+
 const PartitionLog* Broker::partition_log(PartitionKey key) const {
     const Partition* partition = parts_->storage.partitions()->find(key);
     return partition == nullptr ? nullptr : &partition->log();

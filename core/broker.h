@@ -83,6 +83,7 @@ struct BrokerOptions {
 };
 
 struct BrokerParts;
+class Partition;
 class StatusReporter;
 
 class Broker : public AdminState {
@@ -112,6 +113,7 @@ class Broker : public AdminState {
     const Delivery* delivery() const;
     // Null if this node does not have it.
     const PartitionLog* partition_log(PartitionKey key) const;
+    const Partition* partition(PartitionKey key) const;
     ReplicaStatus replica_status() const;
     std::optional<OfficeHeld> office_held() const;  // nothing while this node does not lead
 

@@ -23,6 +23,7 @@ Quota::Claim::~Claim() {
     if (quota_ == nullptr) return;
     if (is_granted()) {
         quota_->used_ -= amount();
+        --quota_->granted_count_;
         quota_->charge_.set(quota_->charge_.bytes() - requested_ * quota_->unit_bytes_);
     } else {
         queue_->erase(place_);
@@ -49,11 +50,13 @@ void Quota::Claim::give_way() {
 
 bool Quota::fits(const Claim& claim) const {
     return claim.amount() <= total_ - used_ &&
-           (used_ == 0 || claim.requested_ * unit_bytes_ <= charge_.room(total_ * unit_bytes_));
+           (granted_count_ < 2 ||
+            claim.requested_ * unit_bytes_ <= charge_.room(total_ * unit_bytes_));
 }
 
 void Quota::grant(const Claim& claim) {
     used_ += claim.amount();
+    ++granted_count_;
     charge_.set(charge_.bytes() + claim.requested_ * unit_bytes_);
 }
 

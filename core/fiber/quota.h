@@ -3,7 +3,8 @@
 // Errors:    wait: TIMED_OUT, CANCELLED. The claim keeps its place.
 // Suspends:  wait.
 // Invariant: granted amounts never exceed the total. Claims are granted in order of arrival, except after give_way.
-//            With a charge on the node's account, a claim also waits for room there, unless it would be the only one.
+//            With a charge on the node's account, a claim also waits for room there, unless fewer than two are granted.
+//            One holder that is stuck then stalls nobody.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,7 @@ class Quota {
     class Claim {
       public:
         // An amount above the total counts as the total. Without a quota, every claim is granted.
-        // on_granted is called only after a wait, from another claim's destructor, so it should do no more than arm a timer.
+        // on_granted is called only after a wait, from another claim's constructor or destructor, so it should do no more than arm a timer.
         Claim(std::shared_ptr<Quota> quota, std::uint64_t amount,
               std::function<void()> on_granted = {});
         ~Claim();
@@ -60,6 +61,7 @@ class Quota {
     MemoryCharge charge_;  // for what the granted claims have requested
     std::uint64_t unit_bytes_;
     std::uint64_t used_ = 0;
+    std::size_t granted_count_ = 0;
     std::list<Claim*> waiting_;
     std::list<Claim*> giving_way_;
 };

@@ -102,6 +102,7 @@ void Partition::adopt_log(Sequence known_committed) {
     MORTAR_ASSERT(state_ == State::OPEN && quarantine_ == Quarantine::NONE);
     arrivals_.on_opened(log_->last_sequence(), parts_.env.clock.now());
     tally_ = RecordTally(log_->last_sequence());
+    saved_tally_.reset();
     count_producers();
     raise_commit_floor(known_committed);
     log_->set_on_flushed([this] { on_log_event(); });
@@ -164,6 +165,9 @@ void Partition::take_log(OpenedLog opened) {
     replace_windows(std::move(opened.windows));
     uncommitted_batches_.on_truncated(log_->last_sequence());
     uncommitted_spans_ = std::move(opened.spans);
+    for (const SequenceJumps::Jump& jump : jumps_.all()) {
+        if (jump.last <= trimmed().last) opened.jumps.add(jump);
+    }
     jumps_ = std::move(opened.jumps);
     event_times_ = {};  // a repair may have replaced diverged records
     adopt_log(opened.known_committed);
@@ -302,6 +306,34 @@ Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& sched
                             committed_, fate, encoding, std::move(buffer)));
     if (readable_seq() >= through) schedule.on_saved(through);
     return {};
+}
+
+// --- the tally
+
+void Partition::prepend_tally(const RecordTally& earlier) {
+    tally_.prepend(earlier);
+    join_saved_tally();
+}
+
+void Partition::restore_tally(SavedTally saved) {
+    saved_tally_ = std::make_unique<SavedTally>(std::move(saved));
+    join_saved_tally();
+}
+
+void Partition::join_saved_tally() {
+    if (saved_tally_ == nullptr || saved_tally_->tally.last() < tally_.known_after()) return;
+    const std::unique_ptr<SavedTally> saved = std::move(saved_tally_);
+    saved->tally.on_truncated(tally_.known_after());
+    tally_.prepend(saved->tally);
+}
+
+Partition::SavedTally Partition::tally_to_save() const {
+    const auto kept_bytes = [this](const RecordTally& tally) {
+        return tally.bytes_between(trimmed().last, tally.last());
+    };
+    if (saved_tally_ != nullptr && kept_bytes(saved_tally_->tally) > kept_bytes(tally_))
+        return *saved_tally_;
+    return {tally_, end().leader_epoch};
 }
 
 // --- transactions
@@ -467,6 +499,7 @@ Result<void> Partition::cut(Fiber& fiber, Sequence keep_through) {
     replace_windows(std::move(kept.windows));
     arrivals_.on_truncated(keep_through);
     tally_.on_truncated(keep_through);
+    join_saved_tally();
     jumps_.on_truncated(keep_through);
     uncommitted_batches_.on_truncated(keep_through);
     uncommitted_spans_.on_truncated(keep_through);

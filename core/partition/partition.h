@@ -129,7 +129,16 @@ class Partition final : public ReplicatedLog {
     void restore_arrivals(const std::vector<Arrivals::Mark>& marks) { arrivals_.restore(marks); }
     // It starts at the end that the log had when it was last opened. Whoever reads earlier records may prepend them.
     const RecordTally& tally() const { return tally_; }
-    void prepend_tally(const RecordTally& earlier) { tally_.prepend(earlier); }
+    void prepend_tally(const RecordTally& earlier);
+    struct SavedTally {
+        RecordTally tally;
+        LeaderEpoch last_epoch;  // of its last record
+    };
+    // Takes the tally of an earlier run, which is prepended once the records between the two have been counted.
+    void restore_tally(SavedTally saved);
+    // That one while it waits and covers more, and else the current one.
+    SavedTally tally_to_save() const;
+    void restore_jump(const SequenceJumps::Jump& jump) { jumps_.add(jump); }
     const SequenceJumps& jumps() const { return jumps_; }
     std::uint64_t used_between(Sequence after, Sequence through) const override {
         return jumps_.used_between(after, through);
@@ -264,6 +273,7 @@ class Partition final : public ReplicatedLog {
     void note_readable();
     void note_arrival(const Record& record, Sequence sequence, MonoTime now);
     void count_unflushed(std::uint64_t bytes);
+    void join_saved_tally();
     void count_producers();
     bool has_many_producers() const;
     void feed_windows(const Record& record, Sequence sequence);
@@ -286,6 +296,7 @@ class Partition final : public ReplicatedLog {
     std::uint64_t counted_producer_bytes_ = 0;
     Arrivals arrivals_;
     RecordTally tally_;
+    std::unique_ptr<SavedTally> saved_tally_;
     SequenceJumps jumps_;
     EventTimeIndex event_times_;
     std::uint64_t non_idempotent_count_ = 0;

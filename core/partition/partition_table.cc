@@ -359,8 +359,12 @@ Result<void> PartitionTable::close(Fiber& fiber) {
 
 void PartitionTable::note_committed(PartitionKey key, Sequence known) {
     // An offline replica may hold other records than those that were committed.
-    if (Partition* partition = find(key); partition != nullptr && !partition->is_offline())
-        partition->raise_commit_floor(known);
+    Partition* partition = find(key);
+    if (partition == nullptr || partition->is_offline()) return;
+    const Sequence before = partition->commit_seq();
+    partition->raise_commit_floor(known);
+    // A retry that waits must be answered before a later one, which now finds its original committed.
+    if (partition->commit_seq() > before && !is_unserved(*partition)) on_committed(*partition);
 }
 
 std::size_t PartitionTable::unserved_count() const {

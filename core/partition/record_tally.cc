@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
+#include "core/base/varint.h"
 #include "core/batch/kafka_batch.h"
 
 namespace mortar {
@@ -45,6 +46,31 @@ std::uint64_t RecordTally::bytes_between(Sequence after, Sequence through) const
     if (through >= last_) return total_ - first->total;
     const auto end = std::ranges::upper_bound(marks_, through, {}, &Mark::through);
     return std::prev(end)->total - first->total;
+}
+
+void RecordTally::encode(ByteWriter& writer) const {
+    writer.id(known_after());
+    writer.u32(static_cast<std::uint32_t>(marks_.size()));
+    for (std::size_t i = 0; i < marks_.size(); ++i) {
+        const Mark next = i + 1 < marks_.size() ? marks_[i + 1] : Mark{last_, total_};
+        write_varint(writer, sequence_distance(marks_[i].through, next.through));
+        write_varint(writer, next.total - marks_[i].total);
+    }
+}
+
+std::optional<RecordTally> RecordTally::decode(ByteReader& reader) {
+    RecordTally tally(reader.id<Sequence>());
+    for (std::uint32_t left = reader.u32(); left > 0; --left) {
+        const std::uint64_t count = read_varint(reader);
+        const std::uint64_t bytes = read_varint(reader);
+        if (reader.failed() || count > UINT64_MAX - tally.last_.value) return std::nullopt;
+        if (count == 0) continue;
+        if (tally.last_ > tally.marks_.back().through)
+            tally.marks_.push_back({tally.last_, tally.total_});
+        tally.last_ = tally.last_.plus(count);
+        tally.total_ += bytes;
+    }
+    return reader.failed() ? std::nullopt : std::optional(std::move(tally));
 }
 
 void RecordTally::add_mark() {

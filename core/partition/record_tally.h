@@ -5,6 +5,7 @@
 //            or STEP_BYTES and one record. Records up to known_after() count as empty.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "core/log/record.h"
@@ -36,6 +37,9 @@ class RecordTally {
     Sequence known_after() const { return marks_.front().through; }
     Sequence last() const { return last_; }
     std::uint64_t bytes_between(Sequence after, Sequence through) const;
+    void encode(ByteWriter& writer) const;
+    // Nothing if the bytes are invalid.
+    static std::optional<RecordTally> decode(ByteReader& reader);
     std::size_t mark_count() const { return marks_.size(); }
 
   private:

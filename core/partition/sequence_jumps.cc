@@ -34,6 +34,11 @@ void SequenceJumps::on_truncated(Sequence last) {
     std::erase_if(jumps_, [last](const Jump& jump) { return jump.last > last; });
 }
 
+void SequenceJumps::add(const Jump& jump) {
+    const auto next = std::ranges::lower_bound(jumps_, jump.first, {}, &Jump::last);
+    if (next == jumps_.end() || next->first > jump.last) jumps_.insert(next, jump);
+}
+
 std::uint64_t SequenceJumps::jumped_between(Sequence after, Sequence through) const {
     std::uint64_t count = 0;
     for (const Jump& jump : jumps_) {

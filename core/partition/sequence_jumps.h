@@ -1,6 +1,6 @@
 // A jump is a very large gap. It follows a loss whose extent nobody knows, so that no position of a lost message is used again.
 // SequenceJumps knows those of one log, which lets lags and sizes leave them out.
-// Shape:    it keeps a jump that has been trimmed, until the log is opened again.
+// Shape:    it keeps a jump that has been trimmed. The log cannot tell of those when it is opened again, but CountStore can.
 // Errors:   those of PartitionLog::read.
 // Suspends: find.
 #pragma once
@@ -33,6 +33,8 @@ class SequenceJumps {
             jumps_.push_back({sequence, sequence.plus(record.span - 1)});
     }
     void on_truncated(Sequence last);
+    // Unless it overlaps a known one.
+    void add(const Jump& jump);
 
     // Ascending.
     const std::vector<Jump>& all() const { return jumps_; }

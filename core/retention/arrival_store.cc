@@ -37,10 +37,18 @@ void ArrivalStore::run(Fiber& fiber) {
     if (loaded.is(ErrorCode::CANCELLED)) return;
     if (!loaded.ok() && !loaded.is(ErrorCode::NOT_FOUND))
         env_.log.warn("arrivals_not_loaded", {{"reason", loaded.error().to_string()}});
+    const Result<void> counted = counts_.load(fiber);
+    if (counted.is(ErrorCode::CANCELLED)) return;
+    if (!counted.ok() && !counted.is(ErrorCode::NOT_FOUND))
+        env_.log.warn("counts_not_loaded", {{"reason", counted.error().to_string()}});
     Duration pause = interval_ * SAVE_INTERVALS_MIN;
     while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, pause)).ok()) {
         if (!metadata_.catalog().features().saved_arrivals) continue;
-        const Result<std::size_t> size = save(fiber);
+        Result<std::size_t> size = save(fiber);
+        if (size.ok()) {
+            const Result<std::size_t> counts_size = counts_.save(fiber);
+            size = counts_size.ok() ? Result<std::size_t>(*size + *counts_size) : counts_size;
+        }
         if (size.is(ErrorCode::CANCELLED)) return;
         pause = std::clamp((env_.clock.now() - started_at_) / 4, interval_ * SAVE_INTERVALS_MIN,
                            interval_ * SAVE_INTERVALS_MAX);

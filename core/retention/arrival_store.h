@@ -1,6 +1,6 @@
 // ArrivalStore carries the ages of this node's records across restarts, so that an age limit that is set later applies to them at
 // once. Only the time during which the node ran is counted. The file is a hint: without it, records count as being as old as the
-// process.
+// process. Its fiber also loads and saves the CountStore.
 #pragma once
 
 #include <vector>
@@ -8,6 +8,7 @@
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 #include "core/replica/promise.h"
+#include "core/retention/count_store.h"
 
 namespace mortar {
 
@@ -31,6 +32,7 @@ class ArrivalStore {
     const MetadataLog& metadata_;
     PartitionTable& partitions_;
     const PromiseStore& promises_;
+    CountStore counts_{env_, metadata_, partitions_, promises_};
     Duration interval_;
     MonoTime started_at_;
 };

@@ -114,9 +114,17 @@ class RestoredPositionsTest {
             lag == native_count_,
             fmt::format("a group lags by its {} messages, not by {}", native_count_, lag)));
         const std::uint64_t removed = MORTAR_TRY(client_->purge("native", true)).removed_count;
-        return cluster_.expect(
+        MORTAR_TRY(cluster_.expect(
             removed == native_count_,
-            fmt::format("a purge counts its {} messages, not {}", native_count_, removed));
+            fmt::format("a purge counts its {} messages, not {}", native_count_, removed)));
+        cluster_.wait(seconds(8));
+        MORTAR_TRY(site_.restart_all());
+        return cluster_.await(
+            "a gap that has left the log is no message after a restart", seconds(5), [&] {
+                BrokerNode* leader = cluster_.leader();
+                return leader != nullptr &&
+                       leader->broker()->topic("native").value().removed == native_count_;
+            });
     }
 
     Site& site_;

@@ -17,7 +17,7 @@ Result<void> corrupt_side_files(Site& site) {
     const DrillCluster::Stored first =
         MORTAR_TRY(cluster.publish_first_of(RESENDER, log, HEALED_SERVICE_WITHIN));
     for (const char* ending :
-         {".mqc", ".mqp", ".idx", ".mmd", ".bin", "stamps", "terms", "arrivals"}) {
+         {".mqc", ".mqp", ".idx", ".mmd", ".bin", "stamps", "terms", "arrivals", "counts"}) {
         MORTAR_TRY(cluster.publish(STORAGE_TOPIC, 16u << 10));
         MORTAR_TRY(site.publish(STORAGE_TOPIC));
         MORTAR_TRY(cluster.await_healthy());

@@ -39,8 +39,8 @@ std::string folder_of(std::string_view path) {
 // A segment grows only when its name lasts.
 bool is_whole_file(const std::string& path) {
     static constexpr std::string_view ENDINGS[] = {
-        ".seg", ".mqc", ".mqs",     ".jnl",          "manifest",        ".mqp",
-        ".bin", ".mmd", "identity", "replica/state", "replica/arrivals"};
+        ".seg", ".mqc", ".mqs",     ".jnl",          "manifest",         ".mqp",
+        ".bin", ".mmd", "identity", "replica/state", "replica/arrivals", "replica/counts"};
     return std::any_of(std::begin(ENDINGS), std::end(ENDINGS),
                        [&](std::string_view ending) { return path.ends_with(ending); });
 }

@@ -281,6 +281,8 @@ class LaggingNode(LossCase):
 
     def test_a_partition_that_ends_before_its_start_can_be_given_up(self):
         def delete_records():
+            # The leader cannot write its new start, or it would give that to the lagging node along with the metadata.
+            (self.cluster.leader().data / "topics/1/0/start.mqs.tmp").mkdir()
             deleted = self.ask("DeleteRecords", 2, topics=one("x", offset=60))
             self.assertEqual(only_partition(deleted)["error"], "NONE")
 

@@ -77,7 +77,7 @@ class ModernGroups(GroupCase):
         self.assertIn('mortarmq_kafka_group_members{group="g"} 1', node.request("/metrics")[2])
 
     def test_two_tokens_cannot_keep_a_third_from_starting_a_group(self):
-        self.start_with_orders(needs_token=True)
+        self.start_with_orders(needs_token=True, memory_max_bytes=512 << 20)
         topics = [f"{number:0200}" for number in range(1000)]
         for name in "first", "second":
             client = self.connect(self.token(name, "--consume", "*"))

@@ -33,7 +33,8 @@ TEST_F(NodeMemory, claims_get_what_the_state_leaves) {
 
 TEST_F(NodeMemory, a_claim_that_met_a_full_account_holds_up_no_other_once_there_is_room) {
     const auto quota = std::make_shared<Quota>(800, traffic());
-    const Quota::Claim stuck(quota, 300);
+    const Quota::Claim stuck(quota, 200);
+    const Quota::Claim also_stuck(quota, 100);
     state.set(700);
     const Quota::Claim early(quota, 100);
     ASSERT_FALSE(early.is_granted());
@@ -42,6 +43,13 @@ TEST_F(NodeMemory, a_claim_that_met_a_full_account_holds_up_no_other_once_there_
     EXPECT_TRUE(early.is_granted());
     EXPECT_TRUE(late.is_granted());
     EXPECT_EQ(account->used_bytes(MemoryUse::TRAFFIC), 500U);
+}
+
+TEST_F(NodeMemory, one_stuck_holder_stalls_nobody_when_it_is_full) {
+    state.set(1000);
+    const auto quota = std::make_shared<Quota>(800, traffic());
+    const Quota::Claim stuck(quota, 300);
+    EXPECT_TRUE(Quota::Claim(quota, 300).is_granted());
 }
 
 TEST_F(NodeMemory, a_claim_that_is_alone_never_waits_and_is_charged_in_full) {

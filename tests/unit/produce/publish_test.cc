@@ -151,6 +151,16 @@ TEST(Contract, P4_a_retry_does_not_wait_for_what_is_newer_than_its_original) {
     EXPECT_EQ(answer.pub.result_flags, wire::RESULT_FLAG_DEDUPLICATED);
 }
 
+TEST(Publish, a_waiting_retry_is_answered_when_the_ledger_proves_its_original_committed) {
+    PublishWorld world;
+    world.pub(5, 1);
+    world.sole_node.commits = false;
+    world.fake_log().flush();
+    ASSERT_TRUE(world.answers().empty());
+    world.table.note_committed({ORDERS, PartitionIndex(0)}, Sequence(1));
+    EXPECT_EQ(world.only_answer().pub.commit_seq, Sequence(1));
+}
+
 TEST(Contract, R2_a_retry_keeps_nobody_waiting_beyond_two_seconds) {
     PublishWorld world;
     world.pub(5, 1);

@@ -9,7 +9,9 @@ namespace mortar {
 class SoleNode final : public ReplicatedLogObserver {
   public:
     void on_appended(ReplicatedLog&) override {}
-    void on_flushed(ReplicatedLog& log) override { log.advance_commit(log.flushed()); }
+    void on_flushed(ReplicatedLog& log) override {
+        if (commits) log.advance_commit(log.flushed());
+    }
     void on_state_changed(ReplicatedLog& log) override {
         ++state_change_count;
         log.advance_commit(log.flushed());
@@ -17,6 +19,7 @@ class SoleNode final : public ReplicatedLogObserver {
     void on_opened(ReplicatedLog& log) override { log.advance_commit(log.flushed()); }
     void on_retired(PartitionKey) override {}
 
+    bool commits = true;  // what is flushed
     int state_change_count = 0;
 };
 

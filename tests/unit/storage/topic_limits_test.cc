@@ -114,6 +114,21 @@ class TopicLimits : public testing::ClusterWorld {
     client::ClientEnv env = client::client_env(app.env());
 };
 
+TEST_F(TopicLimits, retention_bytes_keeps_its_counts_across_a_restart) {
+    set({{"segment.bytes", "1048576"}, {"retention.bytes", std::to_string(1U << 30)}});
+    publish(0, 40, 100 * KIB);
+    world.run_for(seconds(70));
+    restart_all();
+    world.run_for(seconds(10));
+    // The files are far below the limit, so no record has been read.
+    for (const auto& broker : brokers) {
+        const RecordTally& tally =
+            broker->partition({topic().topic_id, PartitionIndex(0)})->tally();
+        EXPECT_EQ(tally.known_after(), Sequence(0));
+        EXPECT_EQ(tally.bytes_between({}, tally.last()) / (100 * KIB), 40U);
+    }
+}
+
 TEST_F(TopicLimits, retention_bytes_counts_no_padding_also_after_restarts_and_failovers) {
     constexpr std::uint64_t LIMIT_BYTES = 32 * KIB;
     set({{"retention.bytes", std::to_string(LIMIT_BYTES)}});

@@ -16,13 +16,15 @@ namespace mortar {
 namespace {
 
 // Files may return after an interrupted give-up, and end before what it removed. New messages there would never be delivered.
+// And while the only follower catches up, nothing else tells that the records before a group's start are committed.
 void check_trimmed_ends(const Catalog& catalog, PartitionTable& partitions) {
     for (const auto& [topic_id, topic] : catalog.topics()) {
         for (std::uint16_t i = 0; topic.has_log_trims() && i < topic.partition_count; ++i) {
             const PartitionKey key{topic_id, PartitionIndex(i)};
             const Sequence known = catalog.known_end(topic, i);
             const Partition* partition = partitions.find(key);
-            if (partition != nullptr && !partition->is_closed() && partition->end().last < known)
+            if (partition == nullptr || partition->is_closed()) continue;
+            if (partition->end().last < known || partition->flushed() >= known)
                 partitions.note_committed(key, known);
         }
     }

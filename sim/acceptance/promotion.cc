@@ -134,7 +134,7 @@ class PromotionTest {
         MORTAR_TRY(rng_.one_in(2) ? site_.fail_over() : disturb());
         cluster_.wait(CLEANUP_TIME);
         Offsets starts;
-        for (std::uint16_t i = 0; i < mirror.ends.size(); ++i) {
+        for (std::uint16_t i = 0; i < static_cast<std::uint16_t>(mirror.ends.size()); ++i) {
             const std::uint64_t end = mirror.ends[i];
             const std::uint64_t start = starts.emplace_back(
                 trimmed_through(cluster_, {mirror.topic_id, PartitionIndex(i)}).value);
@@ -261,7 +261,7 @@ class PromotionTest {
 
     // Exactly those from the starts on.
     Result<void> expect_records(const Mirror& mirror, const Offsets& starts, const char* rule) {
-        for (std::uint16_t i = 0; i < mirror.ends.size(); ++i) {
+        for (std::uint16_t i = 0; i < static_cast<std::uint16_t>(mirror.ends.size()); ++i) {
             const std::vector<client::Message> found = MORTAR_TRY(read(mirror, i));
             bool is_equal = found.size() == mirror.ends[i] - starts.at(i);
             for (std::uint64_t at = 0; is_equal && at < found.size(); ++at)

@@ -9,7 +9,7 @@
 namespace mortar::memory_account_test {
 namespace {
 
-class NodeMemory : public testing::Test {
+class NodeMemory : public ::testing::Test {
   protected:
     MemoryCharge traffic() const { return {account, MemoryUse::TRAFFIC}; }
 

@@ -114,6 +114,28 @@ class TopicLimits : public testing::ClusterWorld {
     client::ClientEnv env = client::client_env(app.env());
 };
 
+TEST_F(TopicLimits, a_leader_whose_only_follower_is_behind_knows_that_the_trimmed_are_committed) {
+    const PartitionKey key{topic().topic_id, PartitionIndex(0)};
+    ASSERT_EQ(leader_of(2), NodeId(0));
+    kill(2);
+    publish(0, 40, 1000 * KIB);
+    as_client([&](Fiber& fiber, client::Link& link) {
+        EXPECT_TRUE(client::manage(fiber, env, link, "t", {wire::ManageAction::PURGE}, NEVER).ok());
+        kill(0);
+        kill(1);
+    });
+    restart(0);
+    restart(2);
+    const MonoTime deadline = world.now() + seconds(30);
+    while (world.now() < deadline &&
+           !(brokers[0]->is_ready() && brokers[0]->replica_status().is_in_office))
+        world.run_for(microseconds(100));
+    ASSERT_TRUE(brokers[0]->replica_status().is_in_office);
+    ASSERT_EQ(brokers[0]->partition(key)->trimmed().last, Sequence(0));
+    ASSERT_LT(brokers[2]->partition(key)->flushed(), Sequence(40));
+    EXPECT_EQ(brokers[0]->partition(key)->commit_seq(), Sequence(40));
+}
+
 TEST_F(TopicLimits, retention_bytes_keeps_its_counts_across_a_restart) {
     set({{"segment.bytes", "1048576"}, {"retention.bytes", std::to_string(1U << 30)}});
     publish(0, 40, 100 * KIB);

@@ -27,8 +27,8 @@ Result<void> CountStore::load(Fiber& fiber) {
     const std::string path = join_path(COUNTS_DIRECTORY, COUNTS_NAME);
     const ByteVector file = MORTAR_TRY(read_whole_file(fiber, env_.disk, path, COUNTS_BYTES_MAX));
     ByteReader reader(MORTAR_TRY(decode_checked_file(COUNTS_FILE, file, path)));
-    if (!std::ranges::equal(reader.bytes(sizeof(peer::ClusterId)), promises_.cluster_id()))
-        return {};
+    const ByteSpan cluster_id = reader.bytes(sizeof(peer::ClusterId));
+    if (!std::ranges::equal(cluster_id, promises_.cluster_id())) return {};
     while (reader.remaining() > 0) {
         const PartitionKey key = read_log_key(reader);
         std::vector<SequenceJumps::Jump> jumps(reader.u16());

@@ -235,7 +235,8 @@ class StoredBatchesTest {
         lost_batch_ = batch;
         MORTAR_TRY(through > 0 ? expect_start(through + 1) : expect_messages(1));
         const Sequence next = MORTAR_TRY(client_.publish(log_));
-        return cluster_.expect(next == Sequence(LAST + 1), "no sequence is used twice");
+        const std::uint64_t jumped = batch + 1 == BATCH_COUNT ? JUMP_SPAN_MIN : 0;
+        return cluster_.expect(next == Sequence(LAST + jumped + 1), "no sequence is used twice");
     }
 
     Result<void> restore() {

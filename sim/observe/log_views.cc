@@ -88,7 +88,8 @@ std::optional<LogViews::Records> LogViews::without_damage(const BrokerNode& brok
     salvaged.add_log(image, key);
     if (const auto trimmed = image.trimmed->find(key); trimmed != image.trimmed->end())
         readable.insert(trimmed->second.begin(), trimmed->second.end());
-    salvaged.fill_holes(key, log->last_sequence(), readable);
+    // Beyond what is synced, the original may have records that were truncated since.
+    salvaged.fill_holes(key, log->flushed_sequence(), readable);
     MORTAR_SOMETIMES(true, "observer: a corrupt replica is checked around its damage");
     return readable;
 }

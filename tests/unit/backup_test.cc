@@ -207,6 +207,12 @@ TEST_F(Backups, a_second_restore_starts_above_the_epochs_of_the_first) {
         };
         run(1, [&] {
             EXPECT_GT(leader_epoch("u"), reached);
+            // A node that has missed the first election copies the others' data, and they must keep running meanwhile.
+            const auto is_ready = [](const auto& broker) {
+                return broker->node_status().not_ready.empty();
+            };
+            while (!std::ranges::all_of(brokers, is_ready))
+                pause(milliseconds(100));
             fail_over();
             reached = leader_epoch("v");
         });

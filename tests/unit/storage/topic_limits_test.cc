@@ -249,6 +249,9 @@ TEST_F(TopicLimits, expired_tombstones_that_fill_a_table_go_without_further_writ
 TEST_F(TopicLimits, producers_follow_compaction_once_it_is_behind) {
     constexpr std::uint64_t VALUE_BYTES = 256 * KIB;
     constexpr std::uint64_t SENT_BYTES_PER_SECOND = 2 * MIB;
+    // Files are freed a segment at a time, which the bound below leaves out.
+    configure = [](std::size_t, Config& config) { config.segment_max_bytes = 8 * MIB; };
+    restart_all();
     set({{"cleanup.policy", "compact"}, {"segment.ms", "5000"}});
     sim::DiskSpeed speed;
     speed.read = milliseconds(900);

@@ -122,6 +122,7 @@ class SteadyKafkaProducer final : public SteadyKafkaClient {
         // Real clients refresh their metadata only for errors that say that it is out of date.
         if (outcome.error == kafka_wire::REQUEST_TIMED_OUT ||
             outcome.error == kafka_wire::NOT_ENOUGH_REPLICAS ||
+            outcome.error == kafka_wire::NOT_ENOUGH_REPLICAS_AFTER_APPEND ||
             outcome.error == kafka_wire::OUT_OF_ORDER_SEQUENCE_NUMBER)
             return back_off(fiber);
         return check_kafka_error("Produce", outcome.error);

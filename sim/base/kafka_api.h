@@ -35,6 +35,7 @@ inline constexpr std::int16_t COORDINATOR_NOT_AVAILABLE = 15;
 inline constexpr std::int16_t NOT_COORDINATOR = 16;
 inline constexpr std::int16_t INVALID_TOPIC_EXCEPTION = 17;
 inline constexpr std::int16_t NOT_ENOUGH_REPLICAS = 19;
+inline constexpr std::int16_t NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20;
 inline constexpr std::int16_t INVALID_REQUIRED_ACKS = 21;
 inline constexpr std::int16_t ILLEGAL_GENERATION = 22;
 inline constexpr std::int16_t INCONSISTENT_GROUP_PROTOCOL = 23;
@@ -91,7 +92,8 @@ inline constexpr std::int16_t TRANSACTION_ABORTABLE = 120;
 inline bool is_produce_retried(std::int16_t error) {
     return error == UNKNOWN_TOPIC_OR_PARTITION || error == NOT_LEADER_OR_FOLLOWER ||
            error == REQUEST_TIMED_OUT || error == NOT_ENOUGH_REPLICAS ||
-           error == KAFKA_STORAGE_ERROR || error == UNKNOWN_TOPIC_ID;
+           error == NOT_ENOUGH_REPLICAS_AFTER_APPEND || error == KAFKA_STORAGE_ERROR ||
+           error == UNKNOWN_TOPIC_ID;
 }
 
 // Bits of the authorized operations.

@@ -555,6 +555,8 @@ const std::vector<RareEvent>& rare_events() {
          OFTEN},
         {BOTH, "kafka producer: it gives up open batches", "it goes on in a later producer epoch",
          OFTEN},
+        {NONE, "kafka checker: a stored batch follows a failed one",
+         "it gets an error too, and its retry succeeds"},
         {NONE, "kafka checker: a batch is acknowledged twice", "both name the same offsets"},
         {BOTH, "kafka checker: retention has overtaken a fetch", "it gets OFFSET_OUT_OF_RANGE",
          OFTEN},

@@ -44,7 +44,11 @@ class KafkaRecordsKept final : public KafkaChecker {
     }
 
     void on_batch_error(const kafka_wire::Batch& batch, const KafkaBatchError& failure) override {
-        if (!may_be_stored(failure)) {
+        // Only a producer whose retries are deduplicated may get an error for a batch that the broker knows to be stored.
+        const bool is_withheld =
+            failure.error == kafka_wire::NOT_ENOUGH_REPLICAS_AFTER_APPEND && batch.producer_id >= 0;
+        MORTAR_SOMETIMES(is_withheld, "kafka checker: a stored batch follows a failed one");
+        if (!is_withheld && !may_be_stored(failure)) {
             for (const kafka_wire::Record& record : batch.records)
                 --send_counts_[record.digest()];
         }

@@ -27,6 +27,12 @@ FailedBatches::Position FailedBatches::position_of(const Batch& batch) const {
     return range.retry == Retry::SPLIT ? Position::BEHIND_SPLIT : Position::BEHIND;
 }
 
+bool FailedBatches::must_withhold_ok(const Batch& batch) const {
+    const auto found = ranges_.find(key_of(batch));
+    return found != ranges_.end() && found->second.generation == batch.origin.generation &&
+           position_of(batch) == Position::BEHIND;
+}
+
 bool FailedBatches::defies_splitting(const Batch& batch) const {
     const auto found = ranges_.find(key_of(batch));
     return found != ranges_.end() && found->second.begins_with(batch) &&

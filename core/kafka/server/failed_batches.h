@@ -41,6 +41,9 @@ class FailedBatches {
     explicit FailedBatches(const Clock& clock) : clock_(clock) {}
 
     Position position_of(const Batch& batch) const;
+    // Whether a stored batch must be answered with an error, because its producer is about to retry an earlier one. After an OK, the
+    // producer would send further batches, and those would push the earlier one out of the five that a partition remembers.
+    bool must_withhold_ok(const Batch& batch) const;
     // Whether it keeps coming back whole after it was too large. Java would split it in vain until its delivery times out.
     bool defies_splitting(const Batch& batch) const;
     void on_failed(const Batch& batch, Retry retry = Retry::WHOLE);

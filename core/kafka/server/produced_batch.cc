@@ -23,9 +23,9 @@ Code produce_code(const Error& error) {
 bool is_retried(Code code) {
     return code == Code::UNKNOWN_TOPIC_OR_PARTITION || code == Code::NOT_LEADER_OR_FOLLOWER ||
            code == Code::REQUEST_TIMED_OUT || code == Code::NOT_ENOUGH_REPLICAS ||
-           code == Code::KAFKA_STORAGE_ERROR || code == Code::CORRUPT_MESSAGE ||
-           code == Code::UNKNOWN_TOPIC_ID || code == Code::CONCURRENT_TRANSACTIONS ||
-           code == Code::UNKNOWN_PRODUCER_ID;
+           code == Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND || code == Code::KAFKA_STORAGE_ERROR ||
+           code == Code::CORRUPT_MESSAGE || code == Code::UNKNOWN_TOPIC_ID ||
+           code == Code::CONCURRENT_TRANSACTIONS || code == Code::UNKNOWN_PRODUCER_ID;
 }
 
 bool may_follow_failure(FailedBatches::Position position) {
@@ -357,9 +357,16 @@ void PendingBatch::set_code(Code code) const {
 }
 
 void PendingBatch::complete(const Result<PublishReceipt>& receipt) const {
-    set_code(receipt.ok() ? Code::NONE : produce_code(receipt.error()));
-    if (receipt.ok()) result().offset = offset_of(receipt->sequence.next()) - batch.count;
-    if (receipt.ok()) result().appended_unix_ms = append_unix_ms;
+    if (!receipt.ok()) {
+        set_code(produce_code(receipt.error()));
+    } else if (failed != nullptr && failed->must_withhold_ok(batch)) {
+        set_code(Code::NOT_ENOUGH_REPLICAS_AFTER_APPEND);
+        result().status.message = "an earlier batch got an error: retry in order";
+    } else {
+        set_code(Code::NONE);
+        result().offset = offset_of(receipt->sequence.next()) - batch.count;
+        result().appended_unix_ms = append_unix_ms;
+    }
     response->release();
 }
 

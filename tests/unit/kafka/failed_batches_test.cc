@@ -40,6 +40,20 @@ TEST_F(KafkaFailedBatches, hold_later_batches_for_as_long_as_the_first_is_retrie
     }
 }
 
+TEST_F(KafkaFailedBatches, withhold_the_ok_of_a_stored_batch_until_the_failed_one_is_retried) {
+    EXPECT_FALSE(failed.must_withhold_ok(at(2)));
+    failed.on_failed(at(1));
+    for (const std::uint32_t number : {2U, 3U}) {
+        EXPECT_TRUE(failed.must_withhold_ok(at(number)));
+        failed.on_failed(at(number));
+    }
+    EXPECT_FALSE(failed.must_withhold_ok(at(2, 0, 1)));
+    for (const std::uint32_t number : {1U, 2U, 3U, 4U}) {
+        EXPECT_FALSE(failed.must_withhold_ok(at(number)));
+        failed.on_decided(at(number));
+    }
+}
+
 TEST_F(KafkaFailedBatches, do_not_hold_a_producer_that_has_dropped_one) {
     for (const std::uint32_t number : {1U, 2U, 3U})
         failed.on_failed(at(number));
@@ -82,6 +96,7 @@ TEST_F(KafkaFailedBatches, assume_a_failure_in_partitions_that_found_no_room) {
     for (std::int32_t partition = 0; partition <= LAST; ++partition)
         failed.on_failed(at(1, partition));
     EXPECT_EQ(failed.position_of(at(2, LAST)), Position::BEHIND);
+    EXPECT_FALSE(failed.must_withhold_ok(at(2, LAST)));
     world.pass(seconds(60));
     failed.on_failed(at(1, LAST));
     EXPECT_EQ(failed.position_of(at(1, LAST)), Position::FIRST);

@@ -106,10 +106,9 @@ void Partition::adopt_log(Sequence known_committed) {
     count_producers();
     raise_commit_floor(known_committed);
     log_->set_on_flushed([this] { on_log_event(); });
+    window_schedule_ = std::make_shared<WindowSchedule>(known_committed);
     log_->set_before_checkpoint(
-        [this, schedule = WindowSchedule(known_committed)](Fiber& fiber, Sequence) mutable {
-            return save_current_windows(fiber, schedule);
-        });
+        [this](Fiber& fiber, Sequence) { return save_current_windows(fiber); });
     check_invariants();
 }
 
@@ -282,16 +281,27 @@ WindowEncoding Partition::stored_window_encoding() const {
     return window_encoding(parts_.journal == nullptr ? Features() : parts_.journal->features());
 }
 
-Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& schedule) {
+std::size_t Partition::saved_windows_bytes() const {
+    return windows_.bytes_through(log_->last_sequence(), stored_window_encoding()) +
+           transactions().encoded_bytes();
+}
+
+void Partition::remove_obsolete_windows(Fiber& fiber) {
+    const std::shared_ptr<WindowSchedule> schedule = window_schedule_;
+    if (!faulty_from() &&
+        schedule->is_file_obsolete(*log_, saved_windows_bytes(), stored_window_encoding()))
+        schedule->remove_file(fiber, parts_.env.disk, partition_folder(key_), trimmed().last);
+}
+
+Result<void> Partition::save_current_windows(Fiber& fiber) {
     // A log that was corrupt when it was opened has no windows. Saving none would make its aborted records visible.
     if (faulty_from()) return {};
     const WindowEncoding encoding = stored_window_encoding();
-    const std::size_t windows_bytes =
-        windows_.bytes_through(log_->last_sequence(), encoding) + transactions().encoded_bytes();
-    if (!schedule.is_due(*log_, windows_bytes, encoding)) {
+    const std::size_t windows_bytes = saved_windows_bytes();
+    const std::shared_ptr<WindowSchedule> schedule = window_schedule_;
+    if (!schedule->is_due(*log_, windows_bytes, encoding)) {
         MORTAR_SOMETIMES(true, "windows: a checkpoint does not save them");
-        schedule.remove_obsolete_file(fiber, parts_.env.disk, partition_folder(key_),
-                                      trimmed().last);
+        remove_obsolete_windows(fiber);
         return {};
     }
     ByteVector buffer = large_buffer(fiber, windows_bytes);
@@ -304,7 +314,7 @@ Result<void> Partition::save_current_windows(Fiber& fiber, WindowSchedule& sched
     };
     MORTAR_TRY(save_windows(fiber, parts_.env.disk, partition_folder(key_), windows_, through,
                             committed_, fate, encoding, std::move(buffer)));
-    if (readable_seq() >= through) schedule.on_saved(through);
+    if (readable_seq() >= through) schedule->on_saved(through);
     return {};
 }
 

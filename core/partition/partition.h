@@ -117,6 +117,8 @@ class Partition final : public ReplicatedLog {
     // As of commit_seq, and valid until the next suspension. A busy log needs a copy for that, which is kept from the first call on.
     // It is null until what the log held then, or when it was last opened or truncated, is committed.
     const ProducerWindows* committed_windows();
+    // Removes producers.mqp unless it is worth its space. The partition may be gone when this returns.
+    void remove_obsolete_windows(Fiber& fiber);
     // Starts the copy if it is small, so that the first trim need not wait.
     void prepare_committed_windows();
     // Drops the copy if it is large, unless the last call of committed_windows is still waiting for it.
@@ -278,7 +280,8 @@ class Partition final : public ReplicatedLog {
     bool has_many_producers() const;
     void feed_windows(const Record& record, Sequence sequence);
     void replace_windows(ProducerWindows windows);
-    Result<void> save_current_windows(Fiber& fiber, WindowSchedule& schedule);
+    std::size_t saved_windows_bytes() const;
+    Result<void> save_current_windows(Fiber& fiber);
     Result<void> wait_flushed(Fiber& fiber, PartitionLog& log, Sequence through);
     void check_invariants() const;
 
@@ -313,6 +316,7 @@ class Partition final : public ReplicatedLog {
     KnownSynced known_synced_;
     std::uint64_t counted_unflushed_bytes_ = 0;  // its share of the sum
     Event committed_;
+    std::shared_ptr<WindowSchedule> window_schedule_;  // of log_
 };
 
 // "topics/<topic_id>/<partition>"

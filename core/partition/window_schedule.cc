@@ -30,6 +30,14 @@ std::uint64_t estimate_bytes_after(const PartitionLog& log, Sequence after) {
     return bytes;
 }
 
+// Whether a file of the windows costs less than reading the records that follow `after`.
+bool is_worth_saving(const PartitionLog& log, Sequence after, std::uint64_t windows_bytes,
+                     WindowEncoding encoding) {
+    if (encoding == WindowEncoding::PACKED) windows_bytes *= PACKED_BYTE_WEIGHT;
+    return windows_bytes <= small_windows_bytes(log) ||
+           estimate_bytes_after(log, after) >= REPLAYED_BYTES_PER_SAVED_BYTE * windows_bytes;
+}
+
 }  // namespace
 
 std::uint64_t small_windows_bytes(const PartitionLog& log) {
@@ -38,9 +46,14 @@ std::uint64_t small_windows_bytes(const PartitionLog& log) {
 
 bool WindowSchedule::is_due(const PartitionLog& log, std::uint64_t windows_bytes,
                             WindowEncoding encoding) const {
-    if (encoding == WindowEncoding::PACKED) windows_bytes *= PACKED_BYTE_WEIGHT;
-    return windows_bytes <= small_windows_bytes(log) ||
-           estimate_bytes_after(log, saved_) >= REPLAYED_BYTES_PER_SAVED_BYTE * windows_bytes;
+    return is_worth_saving(log, saved_, windows_bytes, encoding);
+}
+
+bool WindowSchedule::is_file_obsolete(const PartitionLog& log, std::uint64_t windows_bytes,
+                                      WindowEncoding encoding) const {
+    const Sequence trimmed = log.trimmed().last;
+    return may_have_file_ &&
+           (saved_ <= trimmed || !is_worth_saving(log, trimmed, windows_bytes, encoding));
 }
 
 void WindowSchedule::on_saved(Sequence through) {
@@ -48,9 +61,9 @@ void WindowSchedule::on_saved(Sequence through) {
     may_have_file_ = true;
 }
 
-void WindowSchedule::remove_obsolete_file(Fiber& fiber, Disk& disk, const std::string& folder,
-                                          Sequence trimmed) {
-    if (!may_have_file_ || saved_ > trimmed) return;
+void WindowSchedule::remove_file(Fiber& fiber, Disk& disk, const std::string& folder,
+                                 Sequence trimmed) {
+    saved_ = std::min(saved_, trimmed);
     const Result<void> removed =
         disk.remove(fiber, join_path(folder, std::string(WINDOW_FILE_NAME)));
     may_have_file_ = !removed.ok() && !removed.is(ErrorCode::NOT_FOUND);

@@ -1,7 +1,7 @@
 // WindowSchedule decides which checkpoints of one open log save the producer windows (window_file.h). The file only spares the
 // next open from reading records, so a large one is written once those records take twice its size. It thus adds at most half
 // to what the log writes and stores, or a sixteenth if it is packed.
-// Suspends: remove_obsolete_file.
+// Suspends: remove_file.
 #pragma once
 
 #include <string>
@@ -22,9 +22,11 @@ class WindowSchedule {
     bool is_due(const PartitionLog& log, std::uint64_t windows_bytes,
                 WindowEncoding encoding = WindowEncoding::PLAIN) const;
     void on_saved(Sequence through);
-    // Does nothing unless the start file has superseded it. After a failure, the next call tries again.
-    void remove_obsolete_file(Fiber& fiber, Disk& disk, const std::string& folder,
-                              Sequence trimmed);
+    // The start file has superseded the file, or trims have left too few records for a file of this size.
+    bool is_file_obsolete(const PartitionLog& log, std::uint64_t windows_bytes,
+                          WindowEncoding encoding = WindowEncoding::PLAIN) const;
+    // After a failure, the next call tries again.
+    void remove_file(Fiber& fiber, Disk& disk, const std::string& folder, Sequence trimmed);
 
   private:
     Sequence saved_;

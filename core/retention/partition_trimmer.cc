@@ -109,6 +109,10 @@ Result<std::uint64_t> PartitionTrimmer::carry_out(Fiber& fiber, WindowEncoding e
     MORTAR_ASSERT(log->trimmed().last >= trim.last);
     written_bytes_ = windows_bytes;
     written_at_ = context_.clock.now();
+    // The next checkpoint would do this, but an idle log has none.
+    Partition* partition = context_.partitions.find(key_);
+    if (is_trimmable(partition) && windows_bytes > small_windows_bytes(*log))
+        partition->remove_obsolete_windows(fiber);
     return bytes;
 }
 

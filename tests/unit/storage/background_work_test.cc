@@ -67,6 +67,14 @@ TEST_F(BackgroundWork, large_windows_are_saved_after_twice_their_size_in_records
     }
 }
 
+TEST_F(BackgroundWork, a_file_of_windows_is_obsolete_once_the_log_is_too_small_for_it) {
+    WindowSchedule schedule{Sequence(0)};
+    append_large(0, 10);
+    schedule.on_saved(logs[0]->last_sequence());
+    EXPECT_FALSE(schedule.is_file_obsolete(*logs[0], 50'000));
+    EXPECT_TRUE(schedule.is_file_obsolete(*logs[0], 100'000));
+}
+
 TEST_F(BackgroundWork, a_write_back_waits_for_space_with_its_log_open) {
     append_large(0, 8);
     leave_free(2u << 20);

@@ -88,7 +88,7 @@ void cut_off_leader(Trial& trial, BrokerNode& leader) {
                       "a deposed leader serves no group");
     trial.talk.check(route, Fetch{.topics = {{"b", {{}}}}},
                      {.topics = {{"b", {{0, NOT_LEADER_OR_FOLLOWER}}}}});
-    // It looks at its lease every second, unless a compaction is waiting for the majority.
+    // It steps down soon after its lease has lapsed.
     const MonoTime limit = trial.now() + seconds(4);
     for (const ExchangePtr& exchange : left_behind) {
         while (!exchange->has_ended() && trial.now() < limit)

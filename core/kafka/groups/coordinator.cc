@@ -51,8 +51,6 @@ void Coordinator::keep_log(Fiber& fiber) {
     std::string logged;
     do {
         if (groups_.is_stopped()) return;
-        // The other members may be joining under another leader.
-        if (!term_.check_lease().ok()) groups_.fail_waiting();
         log_.repair(fiber);
         Result<void> done = load(fiber);
         if (done.ok() && !groups_.is_stopped() && log_.needs_compaction())

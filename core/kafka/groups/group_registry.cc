@@ -58,19 +58,10 @@ bool GroupRegistry::adopt_stored_groups() {
     return true;
 }
 
-void GroupRegistry::fail_waiting() {
-    for (auto group = groups_.begin(); group != groups_.end(); ++group) {
-        group->second.group->fail_waiting(Code::NOT_COORDINATOR);
-        // Its clients may have tried to use it.
-        group->second.used_at =
-            std::max(group->second.used_at, env_.clock.now() - stored_idle_time(group->first));
-        schedule(group);
-    }
-}
-
 void GroupRegistry::stop() {
     is_stopped_ = true;
-    fail_waiting();
+    for (auto& [name, entry] : groups_)
+        entry.group->fail_waiting(Code::NOT_COORDINATOR);
 }
 
 const GroupProtocol* GroupRegistry::find_protocol(std::string_view name) const {

@@ -59,9 +59,7 @@ class GroupRegistry {
     // Call it whenever the log has been opened. False if there are more, so that the caller can let other fibers run first.
     bool adopt_stored_groups();
     bool is_loaded() const { return log_.is_open() && adopted_load_ == log_.load_count(); }
-    // Requests that wait for other members get NOT_COORDINATOR.
-    void fail_waiting();
-    // At the end of the term.
+    // At the end of the term. Requests that wait for other members get NOT_COORDINATOR.
     void stop();
     bool is_stopped() const { return is_stopped_; }
 

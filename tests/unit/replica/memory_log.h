@@ -66,6 +66,7 @@ class MemoryLog final : public ReplicatedLog {
         ++read_count;
         if (const Duration time = std::exchange(next_read_time, {}); time > Duration())
             MORTAR_TRY(env_->scheduler.sleep_until(fiber, deadline_after(env_->clock, time)));
+        if (cannot_read) return make_error(ErrorCode::IO_ERROR, "a failing disk");
         if (faulty_from_ && from <= *faulty_from_ && through >= *faulty_from_)
             return make_error(ErrorCode::CHECKSUM_MISMATCH, "rotten");
         if (from <= snapshot_through_) return make_error(ErrorCode::NOT_FOUND, "in a snapshot");
@@ -244,6 +245,7 @@ class MemoryLog final : public ReplicatedLog {
     int repair_count = 0;
     Duration next_read_time;
     Sequence continues_batch;  // a read from here begins one sequence earlier
+    bool cannot_read = false;
     bool cannot_repair = false;
     bool cannot_truncate = false;
     bool is_one_segment = false;  // from the corrupt record on, so that a repair may end earlier

@@ -997,6 +997,45 @@ TEST(ReadOnly, makes_a_leader_resign_only_if_it_lost_a_connection_to_each_follow
     EXPECT_TRUE(resigns_after_losing({{1, NodeId(0)}, {2, NodeId(0)}}));
 }
 
+TEST(InstallingLeader, resigns_if_it_lost_a_connection_to_each_follower) {
+    Cluster cluster;
+    start_with_records(cluster);
+    for (const std::size_t i : {1u, 2u})
+        cluster[i].log().set_flush_time(seconds(60));
+    cluster.publish();
+    cluster.world.run_for(milliseconds(100));
+    cluster[0].kill(false);
+    cluster[0].sim.restart();
+    cluster[0].start(3);
+    const auto is_installing = [&] {
+        return cluster[0].replica && cluster[0].replica->status().followers.size() == 2;
+    };
+    ASSERT_TRUE(cluster.run_until(is_installing, seconds(3))) << cluster.lines;
+    cluster.world.run_for(seconds(1));
+    for (const NodeId follower : {NodeId(1), NodeId(2)})
+        cluster[0].links->channel(follower, peer::Lane::BULK)->close();
+    cluster.world.run_for(BROKEN_LINK_WAIT - seconds(2));
+    ASSERT_TRUE(is_installing()) << cluster.lines;
+    ASSERT_FALSE(cluster[0].office_epoch);
+    cluster.world.run_for(seconds(2));
+    EXPECT_EQ(count_of(cluster.lines, "leader_links_unwell"), 1u) << cluster.lines;
+}
+
+// Nothing is appended afterwards that would make the leader read the log again.
+TEST(ReplicaNode, repeats_a_failed_read_for_its_followers) {
+    Cluster cluster;
+    start_with_records(cluster);
+    ASSERT_EQ(cluster.leader(), &cluster[0]);
+    MemoryLog& log = cluster[0].log();
+    log.cannot_read = true;
+    cluster.publish();
+    cluster.world.run_for(milliseconds(100));
+    ASSERT_GT(count_of(cluster.lines, "append_not_read"), 0u);
+    ASSERT_EQ(log.commit_seq(), Sequence(20));
+    log.cannot_read = false;
+    EXPECT_TRUE(cluster.run_until([&] { return log.commit_seq() == Sequence(21); }, seconds(2)));
+}
+
 bool is_in_sync_while_it_syncs(int record_count, std::size_t bytes_each) {
     Cluster cluster;
     start_with_records(cluster);

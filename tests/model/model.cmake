@@ -159,3 +159,18 @@ add_storage_test(transactions adoption_is_needed ONLY=is_whole NO_ADOPTION is_wh
 add_storage_test(transactions sweep_is_needed ONLY=has_ended NO_SWEEP has_ended)
 add_storage_test(transactions newest_connection_is_needed "OLDER;ONLY=is_whole" NO_NEWEST_CONNECTION is_whole)
 add_storage_test(transactions connection_age_is_needed "OLDER;ONLY=is_whole" NO_CONNECTION_AGE is_whole)
+
+# The model of five voters, and of a change from one set of voters to another. The sets have a bit for each node.
+set(FIVE_VOTERS NODES=5 OLD_SET=31 CANDIDATES=3 WIPED=2 EPOCHS=3)
+set(REPLACED_VOTER NODES=4 OLD_SET=7 NEW_SET=14 CANDIDATES=9 EPOCHS=5)
+add_storage_test(voters holds_for_five "${FIVE_VOTERS}")
+add_storage_test(voters vote_confirmation_is_needed "${FIVE_VOTERS}" NO_VOTE_CONFIRMATION leader_of)
+add_storage_test(voters later_election_is_needed "${FIVE_VOTERS}" NO_LATER_ELECTION leader_of)
+add_storage_test(voters holds_for_a_replacement "${REPLACED_VOTER}")
+add_storage_test(voters holds_for_growth_from_one "NODES=3;OLD_SET=1;NEW_SET=7;CANDIDATES=7;EPOCHS=5")
+add_storage_test(voters joint_epoch_is_needed "${REPLACED_VOTER}" NO_JOINT_EPOCH leader_of)
+add_storage_test(voters highest_epoch_is_needed "${REPLACED_VOTER}" NO_HIGHEST_EPOCH leader_of)
+add_storage_test(voters votes_of_both_are_needed "${REPLACED_VOTER}" NO_VOTES_OF_BOTH leader_of)
+add_storage_test(voters installed_in_both_is_needed "${REPLACED_VOTER}" NO_INSTALLED_IN_BOTH leader_of)
+add_storage_test(voters latest_joint_epoch_is_needed "${REPLACED_VOTER}" NO_LATEST_JOINT_EPOCH committed)
+add_storage_test(voters installed_first_is_needed "${REPLACED_VOTER}" NO_INSTALLED_FIRST committed)

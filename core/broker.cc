@@ -47,7 +47,8 @@ Result<void> first_error(Result<void> earlier, Result<void> later) {
 }
 
 MemoryBudgets memory_budgets(const BrokerOptions& options) {
-    MemoryBudgets budgets = divide_memory(options.config.memory_max_bytes);
+    MemoryBudgets budgets =
+        divide_memory(options.config.memory_max_bytes, options.config.peers.size());
     if (options.state_memory) budgets.state = *options.state_memory;
     return budgets;
 }

@@ -166,9 +166,9 @@ Result<PeerConfig> take_peer(const std::string& where, const JsonValue& value) {
 
 Result<void> take_peers(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED =
-        "an array of 1 or 3 entries {\"node_id\", \"addr\", \"client_addr\"?}";
+        "an array of 1, 3 or 5 entries {\"node_id\", \"addr\", \"client_addr\"?}";
     if (!value.is(Kind::ARRAY)) return wrong_type("peers", value, ALLOWED);
-    if (value.items.size() != 1 && value.items.size() != 3) {
+    if (!is_cluster_size(value.items.size())) {
         return refused("peers", value, "has " + std::to_string(value.items.size()) + " entries",
                        ALLOWED);
     }
@@ -469,7 +469,8 @@ constexpr std::string_view ADDRESS_SCHEMA =
 constexpr std::string_view LISTEN_WS_SCHEMA =
     R"({"type":"string","pattern":"^(off|([0-9A-Za-z._-]+|\\[[0-9A-Fa-f:.]+\\]):[0-9]+)$"})";
 constexpr std::string_view PEERS_SCHEMA =
-    R"({"type":"array","oneOf":[{"minItems":1,"maxItems":1},{"minItems":3,"maxItems":3}],)"
+    R"({"type":"array","oneOf":[{"minItems":1,"maxItems":1},{"minItems":3,"maxItems":3},)"
+    R"({"minItems":5,"maxItems":5}],)"
     R"("items":{"type":"object","required":["node_id","addr"],"additionalProperties":false,)"
     R"("properties":{"node_id":{"type":"integer","minimum":0,"maximum":65535},)"
     R"("addr":{"type":"string"},"client_addr":{"type":"string"}}}})";
@@ -587,7 +588,7 @@ constexpr Key KEYS[] = {
     plain_key<take_node_id>("node_id", "number of this node, 0..65535", print_node_id,
                             NODE_ID_SCHEMA),
     plain_key<take_peers>("peers",
-                          "all nodes, this one too: 1 or 3 of {node_id, addr, client_addr?}; "
+                          "all nodes, this one too: 1, 3 or 5 of {node_id, addr, client_addr?}; "
                           "default: this node alone",
                           print_peers, PEERS_SCHEMA, false),
     plain_key<take_priority>("leader_priority",

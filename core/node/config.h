@@ -18,6 +18,11 @@ namespace mortar {
 
 inline constexpr std::size_t CONFIG_BYTES_MAX = 1u << 20;
 
+inline constexpr std::size_t NODE_COUNT_MAX = 5;
+constexpr bool is_cluster_size(std::size_t node_count) {
+    return node_count % 2 == 1 && node_count <= NODE_COUNT_MAX;
+}
+
 struct PeerConfig {
     NodeId node_id;
     std::string addr;
@@ -39,7 +44,7 @@ inline constexpr std::size_t KAFKA_LISTENER_COUNT_MAX = 8;
 
 struct Config {
     NodeId node_id;
-    std::vector<PeerConfig> peers;        // 1 or 3
+    std::vector<PeerConfig> peers;        // 1, 3 or 5
     std::vector<NodeId> leader_priority;  // each peer once
     std::string listen_client = "0.0.0.0:7188";
     std::string listen_peer = "0.0.0.0:7189";

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/node/addresses.h"
+#include "core/node/memory_budgets.h"
 
 namespace mortar {
 namespace {
@@ -101,7 +102,7 @@ Result<void> check_peers(const Config& config) {
     if (!is_peer(config.node_id)) {
         return conflict("peers: no entry for this node, node_id " +
                         std::to_string(config.node_id.value) +
-                        "; allowed: 1 or 3 entries, one of them this node");
+                        "; allowed: 1, 3 or 5 entries, one of them this node");
     }
     std::vector<NodeId> order = config.leader_priority;
     std::sort(order.begin(), order.end());
@@ -112,6 +113,14 @@ Result<void> check_peers(const Config& config) {
                         " is not the peers; allowed: the node_id of each peer once");
     }
     return {};
+}
+
+Result<void> check_memory(const Config& config) {
+    const std::uint64_t bytes_min = memory_bytes_min(config.peers.size());
+    if (config.memory_max_bytes >= bytes_min) return {};
+    return conflict("memory_max_bytes: " + std::to_string(config.memory_max_bytes) +
+                    " is too little for a cluster of " + std::to_string(config.peers.size()) +
+                    " nodes; allowed: " + std::to_string(bytes_min >> 20) + " MiB or more");
 }
 
 }  // namespace
@@ -136,6 +145,7 @@ void fill_peers(Config& config) {
 
 Result<void> check_across_keys(const Config& config) {
     MORTAR_TRY(check_peers(config));
+    MORTAR_TRY(check_memory(config));
     MORTAR_TRY(check_listeners(config));
     MORTAR_TRY(check_tls(config));
     return check_client_auth(config);

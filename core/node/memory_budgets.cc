@@ -20,11 +20,23 @@ constexpr std::uint64_t STATELESS_MEMORY_BYTES = std::uint64_t{384} << 20;
 constexpr std::uint64_t PRODUCER_BYTES_MIN = std::uint64_t{64} << 20;
 constexpr std::uint64_t LARGEST_FRAME_BYTES = wire::LENGTH_BYTES + wire::MAX_FRAME_LEN;
 
+// FIXED_MEMORY_BYTES covers two followers. Each further one can have a window of records and one more frame queued.
+std::uint64_t further_follower_bytes(std::size_t node_count) {
+    constexpr std::uint64_t FOLLOWER_BYTES = std::uint64_t{32} << 20;
+    return (std::max<std::size_t>(node_count, 3) - 3) * FOLLOWER_BYTES;
+}
+
 }  // namespace
 
-MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
-    MORTAR_ASSERT(memory_max_bytes >= MEMORY_BYTES_MIN);
-    const std::uint64_t share = (memory_max_bytes - FIXED_MEMORY_BYTES) / MEMORY_SHARE_COUNT;
+std::uint64_t memory_bytes_min(std::size_t node_count) {
+    return MEMORY_BYTES_MIN + further_follower_bytes(node_count);
+}
+
+MemoryBudgets divide_memory(std::uint64_t memory_max_bytes, std::size_t node_count) {
+    MORTAR_ASSERT(memory_max_bytes >= memory_bytes_min(node_count));
+    const std::uint64_t follower_bytes = further_follower_bytes(node_count);
+    const std::uint64_t divided_bytes = memory_max_bytes - follower_bytes;
+    const std::uint64_t share = (divided_bytes - FIXED_MEMORY_BYTES) / MEMORY_SHARE_COUNT;
     MemoryBudgets budgets;
     budgets.unfinished_frame_bytes = 4 * share;
     budgets.reserved_frame_bytes = std::max(2 * share, 2 * LARGEST_FRAME_BYTES);
@@ -39,10 +51,10 @@ MemoryBudgets divide_memory(std::uint64_t memory_max_bytes) {
     budgets.kafka_work_bytes = share / 2;
     budgets.codec_bytes = share + budgets.message_cache_bytes;
     budgets.key_map_bytes = 4 * share;
-    budgets.reserved_bytes = FIXED_MEMORY_BYTES + budgets.unflushed_bytes +
+    budgets.reserved_bytes = FIXED_MEMORY_BYTES + follower_bytes + budgets.unflushed_bytes +
                              budgets.tail_cache_bytes + 3 * budgets.journal_file_bytes +
                              budgets.full_read_count * wire::READ_BYTES_MAX;
-    const std::uint64_t state_share = (memory_max_bytes - STATELESS_MEMORY_BYTES) / 32;
+    const std::uint64_t state_share = (divided_bytes - STATELESS_MEMORY_BYTES) / 32;
     budgets.state = {15 * state_share, 3 * state_share, PRODUCER_BYTES_MIN + 2 * state_share};
     return budgets;
 }

@@ -2,6 +2,7 @@
 // state may leave, so their holders also need room in the MemoryAccount.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 
 namespace mortar {
@@ -34,7 +35,9 @@ struct MemoryBudgets {
     State state;
 };
 
-// memory_max_bytes is at least MEMORY_BYTES_MIN.
-MemoryBudgets divide_memory(std::uint64_t memory_max_bytes);
+// MEMORY_BYTES_MIN for up to three nodes.
+std::uint64_t memory_bytes_min(std::size_t node_count);
+// memory_max_bytes is at least memory_bytes_min.
+MemoryBudgets divide_memory(std::uint64_t memory_max_bytes, std::size_t node_count = 1);
 
 }  // namespace mortar

@@ -97,7 +97,7 @@ Result<void> check_cluster(const HandshakeSelf& self, const Identity& other) {
         return make_error(ErrorCode::INVALID_CONFIG,
                           "one of the two nodes is freshly restored, and the other has newer "
                           "records; a restored node joins "
-                          "once both of its peers run in one cluster");
+                          "once a majority of the nodes runs in one cluster");
     }
     if (is_same_archive(own, other.cluster_id)) {
         return make_error(

@@ -192,7 +192,7 @@ inline constexpr std::uint32_t PROBE_BYTES_MAX = 8u << 20;
 struct LeaderReport {
     // Every node responds, is in sync and has intact replicas, so any one of them may be stopped.
     bool is_fully_replicated = false;
-    // Unless 0, the follower sends a PROBE with so much padding to the other follower.
+    // Unless 0, the follower sends a PROBE with so much padding to another follower.
     std::uint32_t probe_bytes = 0;
 };
 // By the leader, every heartbeat interval. sent_at: its own clock, comes back unread.

@@ -217,8 +217,9 @@ Result<void> Admission::check_room(const Partition& partition, std::size_t recor
     // Kafka groups must go on consuming, and compaction keeps their topic small.
     if (is_disk_full() && partition.key().topic_id != metadata_.catalog().kafka_offsets_topic()) {
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
-                          disk_full_ ? "the disk is full: retry when space is free"
-                                     : "no follower has disk space: retry when space is free");
+                          disk_full_
+                              ? "the disk is full: retry when space is free"
+                              : "too few followers have disk space: retry when space is free");
     }
     if (!has_memory_for(record_bytes)) {
         return make_error(ErrorCode::BACKPRESSURE, "too much waits for the disk: back off, retry");

@@ -235,7 +235,7 @@ Result<FetchedRecords> CatchUp::fetch(Fiber& fiber, ReadAhead& reader, Sequence 
         MORTAR_SOMETIMES(true, "catch_up: out of space, it fetches no messages");
         return make_error(ErrorCode::STORAGE_HIGH_WATERMARK,
                           "the disk is too full to fetch messages: free some space, or delete or "
-                          "purge topics while both other nodes run");
+                          "purge topics while all other nodes run");
     };
     MORTAR_TRY(check_space(0));
     FetchedRecords fetched = MORTAR_TRY(reader.fetch(fiber, from, through, fetching_count()));

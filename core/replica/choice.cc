@@ -51,6 +51,9 @@ bool is_intact(const Copy& copy) {
 bool is_not_opened(const Copy& copy) {
     return copy.report.faulty_from == peer::NOT_OPENED;
 }
+bool is_marked(const Copy& copy) {
+    return is_faulty(copy.report.state) && is_offline_mark(copy.report.faulty_from);
+}
 bool is_whole_or_torn(const Copy& copy) {
     return !is_faulty(copy.report.state);
 }
@@ -129,8 +132,12 @@ LogObstacle obstacle(PartitionKey log, const Copy& in_the_way, const Copy* best)
 
 class Chooser {
   public:
-    Chooser(std::span<const NodePromise> promises, std::span<const NodeId> configured, NodeId self)
-        : promises_(promises), configured_(configured), self_(self) {
+    Chooser(std::span<const NodePromise> promises, std::span<const NodeId> configured,
+            std::size_t node_count, NodeId self)
+        : promises_(promises),
+          configured_(configured),
+          majority_(majority_of(node_count)),
+          self_(self) {
         MORTAR_ASSERT(!configured.empty());
         for (const NodeId node_id : configured) {
             const auto promise = std::ranges::find(promises, node_id, &NodePromise::node_id);
@@ -245,8 +252,8 @@ class Chooser {
 
     void choose(PartitionKey log, std::span<const Copy> copies) {
         // A majority of intact copies holds what a majority flushed, whatever the others may have lost.
-        const bool is_majority_intact = static_cast<std::size_t>(std::ranges::count_if(
-                                            copies, is_intact)) >= majority_of(configured_.size());
+        const bool is_majority_intact =
+            static_cast<std::size_t>(std::ranges::count_if(copies, is_intact)) >= majority_;
         const Copy* best =
             best_of(copies, self_, is_majority_intact ? is_intact : is_whole_or_torn);
         if (configured_.size() == 1) best = &copies.front();
@@ -270,21 +277,29 @@ class Chooser {
             return;
         }
         MORTAR_ASSERT(best != nullptr);
+        if (in_the_way != nullptr) choice_.relies_on_fault_budget = true;
         choice_.logs.push_back({log, best->node_id, best->report.end});
     }
 
     // One damaged or lost copy among all leaves another of those that flushed a record whole: what the others miss had never
     // been synced. One that is only not open is not that one: a torn end elsewhere may be the damage, and this the last whole copy.
     bool is_one_bad_of_all(std::span<const Copy> copies) const {
-        if (copies.size() > 1 && std::ranges::any_of(copies, is_not_opened)) return false;
-        const auto whole_or_torn = std::ranges::count_if(copies, is_whole_or_torn);
-        const std::size_t bad_count =
-            copies.size() - static_cast<std::size_t>(whole_or_torn) + blank_.size();
-        return copies.size() + blank_.size() == configured_.size() && bad_count <= 1;
+        if (configured_.size() == 1) return true;
+        const auto count = [copies](bool (*is_counted)(const Copy&)) {
+            return static_cast<std::size_t>(std::ranges::count_if(copies, is_counted));
+        };
+        const std::size_t closed_count = count(is_not_opened);
+        const std::size_t marked_count = count(is_marked);
+        const std::size_t corrupt_count =
+            copies.size() - count(is_whole_or_torn) - closed_count - marked_count;
+        return UnusableReplicas{choice_.missing.size() + closed_count, marked_count,
+                                corrupt_count + blank_.size()}
+            .leave_a_complete_one(configured_.size());
     }
 
     std::span<const NodePromise> promises_;
     std::span<const NodeId> configured_;
+    std::size_t majority_;  // of the whole cluster
     NodeId self_;
     std::vector<const NodePromise*> heard_;  // not blank
     std::vector<const NodePromise*> blank_;
@@ -320,7 +335,15 @@ peer::ClusterId newest_cluster(std::span<const NodePromise> promises) {
 
 Choice choose_copies(std::span<const NodePromise> promises, std::span<const NodeId> configured,
                      NodeId self) {
-    return Chooser(promises, configured, self).run();
+    return Chooser(promises, configured, configured.size(), self).run();
+}
+
+Choice choose_among_voters(std::span<const NodePromise> voters, std::size_t node_count,
+                           NodeId self) {
+    std::vector<NodeId> members;
+    for (const NodePromise& voter : voters)
+        members.push_back(voter.node_id);
+    return Chooser(voters, members, node_count, self).run();
 }
 
 }  // namespace mortar

@@ -5,7 +5,7 @@
 //            - a majority of the configured nodes hold the log intact (then best is the best of these), or
 //            - no faulty copy claims more than best, and every uncertain one is older (installed_epoch) than best; one that
 //              is damaged and has lost its end besides is both, or
-//            - every configured node was heard, has its copy open, and at most one of them is faulty or blank.
+//            - the copies that are faulty or blank (at least one is assumed), marked, unheard or not open are fewer than a majority.
 //            A faulty copy is never taken, but what it claims counts: left out before, it takes committed records along.
 //            Else blank nodes count in nothing, unless all configured nodes are blank: then it is the cluster's first start.
 //            With one configured node there is nothing to choose: its copy is taken as it is, a damaged one stays damaged.
@@ -15,6 +15,7 @@
 // Source:    design 4 (Election, Damage, Blank nodes).
 #pragma once
 
+#include <algorithm>
 #include <span>
 #include <string>
 #include <vector>
@@ -61,12 +62,18 @@ struct Choice {
     std::vector<NodeId> missing;   // configured, not heard
     std::vector<NodeId> blank;     // heard, hold nothing
     std::string reason;            // WAIT, UNCLEAN: for the operator
+    // A log was chosen by the third case, so a missing node may have more if the fault budget was exceeded.
+    bool relies_on_fault_budget = false;
 };
 
 // configured: all nodes of the cluster, ascending. promises: at most one of each, all for one leader_epoch. self: the
 // candidate; of equal copies it takes its own, which it need not fetch.
 Choice choose_copies(std::span<const NodePromise> promises, std::span<const NodeId> configured,
                      NodeId self);
+
+// As if the cluster consisted of just these voters, so that no lost end stands in the way. node_count is its real size.
+Choice choose_among_voters(std::span<const NodePromise> voters, std::size_t node_count,
+                           NodeId self);
 
 // What a vote says of a log that it does not name.
 peer::CopyReport unnamed_copy_of(const NodePromise& promise);
@@ -79,5 +86,20 @@ peer::ClusterId newest_cluster(std::span<const NodePromise> promises);
 constexpr std::size_t majority_of(std::size_t node_count) {
     return node_count / 2 + 1;
 }
+
+// The replicas of one log that an election cannot take.
+struct UnusableReplicas {
+    std::size_t unknown_count = 0;  // not heard, or not open
+    std::size_t marked_count = 0;   // postponed or offline, which is no sign of corruption
+    std::size_t corrupt_count = 0;  // or blank
+
+    // Whether one of the replicas that confirmed a committed record must still be among the others. An uncertain replica may hide
+    // the one corruption that the fault budget allows, so one is assumed if none is known.
+    bool leave_a_complete_one(std::size_t node_count) const {
+        if (unknown_count == 0 && marked_count + corrupt_count <= 1) return true;
+        return unknown_count + marked_count + std::max<std::size_t>(corrupt_count, 1) <
+               majority_of(node_count);
+    }
+};
 
 }  // namespace mortar

@@ -153,7 +153,8 @@ Election::Election(Env& env, const ReplicaOptions& options, PromiseStore& store,
       catch_up_(catch_up),
       caretaker_(caretaker),
       lineage_(lineage),
-      moving_(moving) {}
+      moving_(moving),
+      confirmation_(env.clock, peers, options.nodes.size()) {}
 
 template <class Message>
 void Election::ask_all(const Message& message) {
@@ -231,6 +232,7 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     }
     asked_epoch_ = leader_epoch;
     promises_.clear();
+    confirmation_.reset();
     is_refused_ = false;
     has_waited_ = false;
     successor_.reset();
@@ -247,6 +249,8 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     is_gathering_ = true;
     Result<Choice> collected = collect(fiber, leader_epoch);
     is_gathering_ = false;
+    if (collected.ok() || collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED))
+        MORTAR_TRY(confirm_votes(fiber));
     if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED)) {
         Choice rejected = choose();
         if (MORTAR_TRY(resolve_by_metadata(fiber, leader_epoch, rejected)))
@@ -301,7 +305,7 @@ Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
         Choice choice = choose();
         const bool is_settled =
             choice.outcome == ChoiceOutcome::CHOSEN || choice.outcome == ChoiceOutcome::FIRST_START;
-        if (is_settled) return choice;
+        if (is_settled && !(choice.relies_on_fault_budget && expects_another_vote())) return choice;
         const bool all_answered = promises_.size() == options_.nodes.size();
         const MonoTime deadline =
             asked_at + (is_vote_being_saved() ? SLOW_VOTE_TIMEOUT : ELECTION_TIMEOUT);
@@ -317,6 +321,19 @@ Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
                               : ErrorCode::ELECTION_TIMEOUT,
                           choice.reason);
     }
+}
+
+Result<void> Election::confirm_votes(Fiber& fiber) {
+    std::vector<NodeId> voters;
+    for (const auto& [node, given] : promises_) {
+        if (node != options_.self && !given.is_blank) voters.push_back(node);
+    }
+    // Other candidates wait for this too.
+    is_gathering_ = true;
+    Result<void> confirmed =
+        confirmation_.confirm(fiber, voters, deadline_after(env_.clock, ELECTION_TIMEOUT));
+    is_gathering_ = false;
+    return confirmed;
 }
 
 bool Election::is_vote_being_saved() const {
@@ -357,7 +374,7 @@ Choice Election::choose() const {
         promises.size() == options_.nodes.size() ||
         (has_waited_ && promises.size() >= majority_of(options_.nodes.size()));
     if (choice.outcome != ChoiceOutcome::CHOSEN && are_votes_in && may_force(options_)) {
-        choice = choose_despite_loss(promises, options_.self);
+        choice = choose_despite_loss(promises, options_.nodes.size(), options_.self);
         for (const LogObstacle& obstacle : choice.obstacles)
             unusable.insert(obstacle.log);
         resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
@@ -375,15 +392,17 @@ Choice Election::choose() const {
 
 // A further vote may save the log. An older release would take it for empty, so a majority must do without such nodes.
 bool Election::may_go_offline() const {
-    bool has_follower = false;
-    for (const NodeId node : options_.other_nodes()) {
-        if (promises_.contains(node)) {
-            has_follower = has_follower || knows_offline_logs(*peers_, node);
-        } else if (!has_waited_ && peers_->channel(node, peer::Lane::CONTROL) != nullptr) {
-            return false;
-        }
-    }
-    return has_follower;
+    if (options_.is_single() || expects_another_vote()) return false;
+    return options_.completes_majority(
+        std::ranges::count_if(options_.other_nodes(), [this](NodeId node) {
+            return promises_.contains(node) && knows_offline_logs(*peers_, node);
+        }));
+}
+
+bool Election::expects_another_vote() const {
+    return !has_waited_ && std::ranges::any_of(options_.other_nodes(), [this](NodeId node) {
+        return !promises_.contains(node) && peers_->channel(node, peer::Lane::CONTROL) != nullptr;
+    });
 }
 
 // If a replica could be chosen, its node can lead and serve that log too.
@@ -642,6 +661,7 @@ Result<void> Election::keep_own_copy(const LogChoice& chosen) const {
 void Election::ask_again(NodeId node) {
     // This node's own vote is there once it is durable.
     if (!is_gathering_ || !promises_.contains(options_.self) || promises_.contains(node)) return;
+    if (confirmation_.has_begun()) return;
     if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL))
         channel->send_message(peer::Prepare{asked_epoch_});
 }
@@ -653,13 +673,20 @@ void Election::on_pre_vote_reply(NodeId node, const peer::PreVoteReply& reply) {
 }
 
 void Election::on_promise(NodeId node, peer::PromiseGiven promise) {
-    if (promise.leader_epoch != asked_epoch_) return;
+    if (promise.leader_epoch != asked_epoch_ || confirmation_.has_begun()) return;
     promises_[node] = std::move(promise);
     changed_.notify_all();
 }
 
 void Election::on_refused(NodeId node, LeaderEpoch promised_epoch) {
     if (promised_epoch > asked_epoch_) is_refused_ = true;
+    on_voter_lost(node);
+}
+
+void Election::on_connection_lost(NodeId node) {
+    // Its vote can no longer be confirmed.
+    if (confirmation_.is_needed() && !confirmation_.has_begun()) promises_.erase(node);
+    confirmation_.on_connection_lost(node);
     on_voter_lost(node);
 }
 

@@ -19,6 +19,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "core/env/env.h"
@@ -33,6 +34,7 @@
 #include "core/replica/last_term.h"
 #include "core/replica/lineage.h"
 #include "core/replica/promise.h"
+#include "core/replica/vote_confirmation.h"
 
 namespace mortar {
 
@@ -46,7 +48,7 @@ inline constexpr std::size_t DURABLE_FIBERS_MAX = 8;  // logs that are made dura
 
 struct ReplicaOptions {
     NodeId self;
-    std::vector<NodeId> nodes;         // all configured, ascending; one or three
+    std::vector<NodeId> nodes;         // all configured, ascending; one, three or five
     std::vector<NodeId> priority;      // of who leads, all of nodes
     peer::ClusterId new_cluster_id{};  // should this node be the first to lead
     std::uint64_t incarnation = 0;
@@ -68,6 +70,15 @@ struct ReplicaOptions {
     AwaitFormat await_format = nullptr;  // may be null
 
     bool is_single() const { return nodes.size() == 1; }
+    std::size_t majority() const { return majority_of(nodes.size()); }
+    // Whether so many of the other nodes make a majority together with this one.
+    bool completes_majority(std::ptrdiff_t peer_count) const {
+        return std::cmp_greater_equal(peer_count + 1, majority());
+    }
+    // Whether so many of the other nodes are a majority without this one.
+    bool is_majority(std::ptrdiff_t peer_count) const {
+        return std::cmp_greater_equal(peer_count, majority());
+    }
     // The position in priority; lower is preferred.
     std::size_t rank_of(NodeId node) const {
         return static_cast<std::size_t>(std::ranges::find(priority, node) - priority.begin());
@@ -127,7 +138,10 @@ class Election {
     void on_pre_vote_reply(NodeId node, const peer::PreVoteReply& reply);
     void on_promise(NodeId node, peer::PromiseGiven promise);
     void on_refused(NodeId node, LeaderEpoch promised_epoch);
-    void on_voter_lost(NodeId node);
+    void on_connection_lost(NodeId node);
+    void on_probe_reply(NodeId node, const peer::ProbeReply& reply) {
+        confirmation_.on_reply(node, reply);
+    }
     // Another candidate was promised more, or the node stops: the wait ends.
     void wake() { changed_.notify_all(); }
 
@@ -137,9 +151,12 @@ class Election {
     Result<void> vote_for_self(Fiber& fiber, LeaderEpoch leader_epoch,
                                const std::function<bool()>& may_vote);
     Result<Choice> collect(Fiber& fiber, LeaderEpoch leader_epoch);
+    Result<void> confirm_votes(Fiber& fiber);
+    void on_voter_lost(NodeId node);
     bool is_vote_being_saved() const;
     Choice choose() const;
     bool may_go_offline() const;
+    bool expects_another_vote() const;
     Result<void> check_closed_are_offline(const Choice& choice);
     Result<void> take_offline(Fiber& fiber, const Choice& choice, ElectionWon& won);
     Result<void> prepare_to_serve(Fiber& caller, LeaderEpoch leader_epoch,
@@ -167,6 +184,7 @@ class Election {
     LeaderEpoch asked_epoch_;
     std::map<NodeId, peer::PreVoteReply> votes_;
     std::map<NodeId, peer::PromiseGiven> promises_;
+    VoteConfirmation confirmation_;
     bool is_refused_ = false;
     bool has_waited_ = false;  // for all votes that can be expected
     bool is_gathering_ = false;

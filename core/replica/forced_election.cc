@@ -106,16 +106,13 @@ bool was_forced_after(const peer::Terms& history, LeaderEpoch promised_epoch) {
     });
 }
 
-Choice choose_despite_loss(std::span<const NodePromise> promises, NodeId self) {
+Choice choose_despite_loss(std::span<const NodePromise> promises, std::size_t node_count,
+                           NodeId self) {
     std::vector<NodePromise> voters;
-    std::vector<NodeId> members;
     for (const NodePromise& promise : promises) {
-        if (promise.given.is_blank) continue;
-        voters.push_back(promise);
-        members.push_back(promise.node_id);
+        if (!promise.given.is_blank) voters.push_back(promise);
     }
-    // In a cluster of just these voters all nodes have been heard, so no lost end stands in the way.
-    Choice choice = choose_copies(voters, members, self);
+    Choice choice = choose_among_voters(voters, node_count, self);
     std::erase_if(choice.logs, [&](const LogChoice& chosen) {
         const std::optional<NodeId> holder = find_corrupt_holder(chosen, voters);
         if (!holder) return false;
@@ -131,8 +128,10 @@ Choice choose_despite_loss(std::span<const NodePromise> promises, NodeId self) {
 }
 
 void advise_forced_election(Choice& choice, std::span<const NodePromise> promises) {
+    const std::size_t voter_count = promises.size() - choice.blank.size();
+    const std::size_t majority = majority_of(promises.size() + choice.missing.size());
     const bool lacks_data = !choice.obstacles.empty() ||
-                            (!choice.blank.empty() && choice.blank.size() + 1 == promises.size());
+                            (!choice.blank.empty() && voter_count > 0 && voter_count < majority);
     if (choice.outcome == ChoiceOutcome::UNCLEAN && lacks_data)
         choice.reason +=
             "; if that data is lost for good, see `mortarmq cluster force-leader --help`";

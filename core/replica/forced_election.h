@@ -28,7 +28,8 @@ bool was_forced_after(const peer::Terms& history, LeaderEpoch promised_epoch);
 
 // Takes the best replicas that the voters have, whatever they and the other nodes have lost. A log is still an obstacle if only a
 // corrupt replica has its end, so that it goes offline and nothing readable is truncated. self must not be blank.
-Choice choose_despite_loss(std::span<const NodePromise> promises, NodeId self);
+Choice choose_despite_loss(std::span<const NodePromise> promises, std::size_t node_count,
+                           NodeId self);
 // Adds the operator's command to the reason of a rejection that it would overcome.
 void advise_forced_election(Choice& choice, std::span<const NodePromise> promises);
 

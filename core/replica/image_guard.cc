@@ -3,6 +3,7 @@
 #include "core/fiber/deadline.h"
 #include "core/log/whole_file.h"
 #include "core/peer/cluster_id.h"
+#include "core/replica/choice.h"
 
 namespace mortar {
 namespace {
@@ -113,11 +114,12 @@ bool ImageGuard::shares_history(NodeId node) const {
 
 Result<void> ImageGuard::on_stamps(NodeId node, const peer::Stamps& stamps) {
     if (!store_.is_blank() && own_stamp().is_before(stamps.yours)) {
-        // A majority that this process has worked in outweighs one peer that remembers this node in a later term.
+        // A majority that this process has worked in outweighs a minority that remembers this node in a later term.
         const bool has_worked = is_working() || worked_in_.has_value();
         accusers_.insert(node);
-        const bool is_alone = options_.forks != nullptr && accusers_.size() == 1;
-        if (is_alone && has_worked && worked_in_ < stamps.yours.installed_epoch) {
+        const bool is_minority =
+            options_.forks != nullptr && accusers_.size() < majority_of(options_.peers.size() + 1);
+        if (is_minority && has_worked && worked_in_ < stamps.yours.installed_epoch) {
             MORTAR_SOMETIMES(true, "stamps: a peer has run in a copy of the cluster");
             Error refusal = options_.forks->refuse_copy(node);
             options_.on_copy();

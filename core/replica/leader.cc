@@ -111,7 +111,7 @@ void Leader::update_commit(ReplicatedLog& log) {
     const Sequence committed = flushed[majority_place];
     if (committed <= log.commit_seq()) return;
     MORTAR_SOMETIMES(committed > log.flushed(), "leader: committed before its own disk had it");
-    MORTAR_ASSERT(followers_.empty() || installed_count() > 1);  // V3, V4
+    MORTAR_ASSERT(is_majority_installed());  // V3, V4
     last_commit_at_ = env_.clock.now();
     const PartitionKey key = log.key();
     log.advance_commit(committed);
@@ -415,10 +415,14 @@ void Leader::repeat_commits(std::size_t index, peer::OutAppend& append) const {
 
 std::uint64_t Leader::in_sync_bytes() const {
     std::uint64_t most = 0;
+    std::size_t in_sync_count = 0;
     for (const auto& follower : followers_) {
-        if (follower->in_sync_since != NEVER) most = std::max(most, follower->confirmed_bytes);
+        if (follower->in_sync_since == NEVER) continue;
+        ++in_sync_count;
+        most = std::max(most, follower->confirmed_bytes);
     }
-    return most;
+    // With fewer, commits wait for a follower that is behind.
+    return in_sync_count >= (followers_.size() + 1) / 2 ? most : 0;
 }
 
 void Leader::keep_to_rate(Follower& follower, std::size_t bytes) {
@@ -659,12 +663,15 @@ bool Leader::has_all(NodeId node) const {
 bool Leader::is_only_here(PartitionKey key, Sequence sequence) const {
     const auto state = states_.find(key);
     if (state == states_.end()) return false;
+    std::size_t lacking_count = 0;
     for (std::size_t i = 0; i < followers_.size(); ++i) {
         const Progress& progress = state->second.progress[i];
-        if (!followers_[i]->is_installed || progress.takes_nothing || progress.sent >= sequence)
-            return false;
+        if (!followers_[i]->is_installed || progress.takes_nothing) continue;
+        if (progress.sent >= sequence) return false;
+        ++lacking_count;
     }
-    return true;
+    // If a majority lacks it, it is not committed, and they can elect a leader without it.
+    return followers_.empty() || lacking_count > (followers_.size() + 1) / 2;
 }
 
 bool Leader::is_awaited(PartitionKey key, Sequence sequence) const {

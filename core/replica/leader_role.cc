@@ -28,7 +28,7 @@ std::uint32_t average_message_bytes(const ReplicatedLog* log) {
 
 Error no_follower_error() {
     return make_error(ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
-                      "no follower can confirm: start or repair one, then retry");
+                      "too few followers can confirm: start or repair one, then retry");
 }
 
 Error lease_expired_error() {
@@ -107,9 +107,9 @@ Result<void> LeaderRole::wait_for_majority(Fiber& fiber) {
     while (is_leading() && !signal_.is_stopping()) {
         const MonoTime now = env_.clock.now();
         // A follower that needs records which are corrupt here cannot be installed, and they are
-        // repaired only from an installed follower. If all nodes are reachable, the next election
+        // repaired only from an installed follower. If the others are a majority, the next election
         // chooses another replica.
-        if (!is_connected_to_all() || !caretaker_.holds_damage()) intact_at = now;
+        if (!can_followers_elect() || !caretaker_.holds_damage()) intact_at = now;
         // Otherwise it takes the log offline.
         if (!caretaker_.holds_damage()) undamaged_at = now;
         if (now >= std::min(intact_at + INSTALL_PATIENCE, undamaged_at + DAMAGE_PATIENCE)) {
@@ -147,15 +147,17 @@ Result<void> LeaderRole::wait_for_metadata_commit(Fiber& fiber) {
         MORTAR_SOMETIMES(true, "node: a new leader waits for its metadata to commit");
         Result<void> waited = signal_.wait(fiber, give_up_at);
         if (waited.is(ErrorCode::CANCELLED)) return waited;
-        if (!waited.ok()) step_down("no follower has confirmed the metadata");
+        if (!waited.ok()) step_down("no majority has confirmed the metadata");
     }
     return {};
 }
 
-bool LeaderRole::is_connected_to_all() const {
-    return std::ranges::all_of(replication_.term().followers, [this](NodeId node) {
-        return peers_->channel(node, peer::Lane::CONTROL) != nullptr;
-    });
+bool LeaderRole::can_followers_elect() const {
+    return options_.is_single() ||
+           options_.is_majority(
+               std::ranges::count_if(replication_.term().followers, [this](NodeId node) {
+                   return peers_->channel(node, peer::Lane::CONTROL) != nullptr;
+               }));
 }
 
 Result<void> LeaderRole::serve(Fiber& fiber) {
@@ -216,7 +218,7 @@ Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor
 Result<void> LeaderRole::resign(Fiber& fiber) {
     MORTAR_SOMETIMES(true, "node: resigns because its links carry no records");
     env_.log.warn("leader_links_unwell",
-                  {{"reason", "heartbeats reach both followers, but records reach neither"}});
+                  {{"reason", "heartbeats reach a majority of the nodes, but records do not"}});
     tracker_.lease().abstain_until(env_.clock.now() + RESIGNED_WAIT);
     return hand_over(fiber, std::nullopt);
 }
@@ -234,8 +236,10 @@ Result<void> LeaderRole::leave_slow_link(Fiber& fiber) {
         if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK)) channel->close();
     }
     // The follower that has the most stands first, so that it need not give way to the other.
-    return hand_over(fiber,
-                     std::ranges::min(followers(), {}, &FollowerStatus::lag_records).node_id);
+    const auto rank = [](const FollowerStatus& each) {
+        return std::pair(!each.is_installed, each.lag_records);
+    };
+    return hand_over(fiber, std::ranges::min(followers(), {}, rank).node_id);
 }
 
 void LeaderRole::request_election() {
@@ -340,16 +344,18 @@ void LeaderRole::report_follower_space() {
 void LeaderRole::watch_links() {
     if (options_.is_single() || phase_ > Phase::SERVING) return;
     const MonoTime now = env_.clock.now();
-    // The followers can elect another leader only if both run.
-    const bool is_heard = holds_lease() && is_connected_to_all();
-    // A log that both followers have postponed commits nothing either.
+    const bool is_heard = holds_lease() && can_followers_elect();
+    // A log that too many followers have postponed commits nothing either.
     const bool commits_all = is_serving() && is_writable() &&
-                             !std::ranges::all_of(followers(), &FollowerStatus::needs_repair);
+                             options_.completes_majority(std::ranges::count(
+                                 followers(), false, &FollowerStatus::needs_repair));
     links_.on_look(is_heard && !commits_all, now);
-    const auto is_broken = [&](NodeId node) {
-        return links_.is_broken(node, peers_->channel(node, peer::Lane::BULK) != nullptr, now);
+    const auto is_working = [&](NodeId node) {
+        return !links_.is_broken(node, peers_->channel(node, peer::Lane::BULK) != nullptr, now);
     };
-    if (!std::ranges::all_of(replication_.term().followers, is_broken)) return;
+    if (options_.completes_majority(
+            std::ranges::count_if(replication_.term().followers, is_working)))
+        return;
     request_ = std::max(request_, Request::RESIGN);
     signal_.notify();
 }
@@ -375,10 +381,10 @@ void LeaderRole::watch_link_speed() {
         succession_.has_resigned_follower(peer::Resignation::SLOW_LINK))
         return;
     // The followers must be able to elect one of themselves, and to commit every log without this node.
-    if (std::ranges::any_of(all, [this](const FollowerStatus& each) {
-            return each.needs_repair || !disks_.trouble_of(each.node_id).empty();
-        }))
-        return;
+    const auto is_sound = [this](const FollowerStatus& each) {
+        return each.is_installed && !each.needs_repair && disks_.trouble_of(each.node_id).empty();
+    };
+    if (!options_.is_majority(std::ranges::count_if(all, is_sound))) return;
     if (std::ranges::none_of(all, [&](const FollowerStatus& each) {
             return slow_link_.is_faster(each.node_id, now);
         }))

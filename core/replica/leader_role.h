@@ -32,7 +32,7 @@
 namespace mortar {
 
 inline constexpr Duration HAND_OVER_TIMEOUT = milliseconds(500);
-// A leader that resigns neither votes nor stands for this long, so that the other two nodes elect one of themselves.
+// A leader that resigns neither votes nor stands for this long, so that the other nodes elect one of themselves.
 inline constexpr Duration RESIGNED_WAIT = seconds(3);
 // A leader steps down once so many heartbeats in a row have found its lease lapsed. They are counted instead of timed, so that a
 // leader whose whole machine was paused first gets the chance to renew it.
@@ -135,7 +135,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void watch_link_speed();
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);
-    bool is_connected_to_all() const;
+    bool can_followers_elect() const;
     std::string weakness_of(const FollowerStatus& follower) const;
     void send_install(NodeId node);
     Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);

@@ -77,20 +77,26 @@ bool Lineage::awaits_founding() const {
            });
 }
 
+bool Lineage::has_formed_without_it(const peer::ClusterId& cluster_id) const {
+    if (!peer::is_same_archive(cluster_id, store_.cluster_id())) return false;
+    std::size_t member_count = 0;
+    std::size_t written_count = 0;
+    for (const auto& [node, identity] : peers_) {
+        if (identity.cluster_id != cluster_id) continue;
+        ++member_count;
+        if (!identity.is_unwritten.value_or(false)) ++written_count;
+    }
+    // Nodes that share a provisional id are in one cluster only if they have written in it.
+    if (peer::is_provisional(cluster_id)) return written_count >= majority_of(node_count_);
+    return member_count >= majority_of(node_count_) && written_count > 0 &&
+           cluster_id != store_.cluster_id();
+}
+
 bool Lineage::is_left_out() const {
-    if (!is_restored_ || peers_.size() != 2) return false;
-    const peer::Identity& one = peers_.begin()->second;
-    const peer::Identity& other = peers_.rbegin()->second;
-    const peer::ClusterId& theirs = one.cluster_id;
-    if (other.cluster_id != theirs || !peer::is_same_archive(theirs, store_.cluster_id()))
-        return false;
-    const int written_count =
-        (one.is_unwritten.value_or(false) ? 0 : 1) + (other.is_unwritten.value_or(false) ? 0 : 1);
-    // Nodes that share a provisional id are in one cluster only if both have written in it.
-    const bool are_without_it = peer::is_provisional(theirs)
-                                    ? written_count == 2
-                                    : written_count > 0 && theirs != store_.cluster_id();
-    return are_without_it && is_unwritten();
+    const auto has_formed = [this](const auto& each) {
+        return has_formed_without_it(each.second.cluster_id);
+    };
+    return is_restored_ && std::ranges::any_of(peers_, has_formed) && is_unwritten();
 }
 
 }  // namespace mortar

@@ -1,5 +1,5 @@
 // LinkProber is a follower's part in finding a slow leader (slow_link_watch.h). It counts the bytes that arrive from each peer, and
-// measures the link to the other follower when the leader asks for that.
+// measures the link to another follower when the leader asks for that.
 #pragma once
 
 #include <optional>
@@ -13,7 +13,7 @@ namespace mortar {
 
 class LinkProber {
   public:
-    // peers: null on a single node, which calls nothing.
+    // peers: null on a single node, which calls nothing. other_nodes: in the order in which they are probed.
     LinkProber(const Clock& clock, peer::PeerRoster* peers, std::vector<NodeId> other_nodes)
         : clock_(clock), peers_(peers), other_nodes_(std::move(other_nodes)) {}
 

@@ -14,7 +14,7 @@ inline constexpr Duration BROKEN_LINK_WAIT = seconds(10);
 
 class LinkWatch {
   public:
-    // is_stuck: heartbeats reach both followers, but nothing commits.
+    // is_stuck: heartbeats reach a majority of followers, but nothing commits.
     void on_look(bool is_stuck, MonoTime now) {
         stuck_since_ = is_stuck ? std::min(stuck_since_, now) : NEVER;
         if (!is_stuck) lost_.clear();

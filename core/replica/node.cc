@@ -20,6 +20,13 @@ CareOptions care_options(const ReplicaOptions& options) {
     return care;
 }
 
+// In the order of a ring, so that the followers do not all probe the same one.
+std::vector<NodeId> nodes_after_self(const ReplicaOptions& options) {
+    std::vector<NodeId> others = options.other_nodes();
+    std::ranges::rotate(others, std::ranges::upper_bound(others, options.self));
+    return others;
+}
+
 Error unexpected(peer::Op op) {
     return make_error(ErrorCode::MALFORMED_PAYLOAD,
                       std::string(peer::op_name(op)) + " does not belong on this connection");
@@ -38,7 +45,7 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       epochs_(env.log, store),
       tracker_(env.clock, store),
       elections_(env, options_),
-      lineage_(options_.is_restored, store, logs),
+      lineage_(options_.is_restored, options_.nodes.size(), store, logs),
       space_([this] { return is_fetch_needed(); }, options_.sample_space),
       requests_(peers == nullptr
                     ? nullptr
@@ -54,7 +61,7 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       installer_(env, options_, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
                  repair_, tracker_, reconciling_),
       marks_(env, store, logs, repair_, reconciling_, mark_hooks()),
-      prober_(env.clock, peers, options_.other_nodes()),
+      prober_(env.clock, peers, nodes_after_self(options_)),
       acceptor_(env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_,
                 tracker_, elections_, signal_, *this, lineage_, prober_,
                 [this] { return needs_repair(); }),
@@ -63,7 +70,7 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
                                              reconciling_,
                                              [this] { return is_serving() ? leader() : nullptr; })),
       role_(FollowerRole{elections_.draw_jitter()}),
-      peer_heard_at_(env.clock.now()) {}
+      contact_(options_.majority(), env.clock.now()) {}
 
 ReplicaNode::~ReplicaNode() = default;
 
@@ -157,7 +164,7 @@ Result<void> ReplicaNode::rejoin_as_blank(Fiber& fiber) {
     MORTAR_TRY(store_.become_blank(fiber));
     env_.log.warn(
         "restored_node_rejoins",
-        {{"reason", "the other two nodes have formed the cluster without this one"},
+        {{"reason", "the other nodes have formed the cluster without this one"},
          {"advice",
           "it takes their data; to return to the archive, restore all nodes before starting any"}});
     if (options_.on_joined) options_.on_joined({});
@@ -294,7 +301,8 @@ bool ReplicaNode::has_slow_disk() const {
 
 bool ReplicaNode::is_cut_off() const {
     return !is_single() && !is_serving() &&
-           (has_lost_majority_ || env_.clock.now() >= peer_heard_at_ + CUT_OFF_SILENCE ||
+           (has_lost_majority_ ||
+            env_.clock.now() >= contact_.majority_heard_at() + CUT_OFF_SILENCE ||
             (has_slow_disk() && !tracker_.reachable(false)));
 }
 
@@ -330,7 +338,8 @@ Result<void> ReplicaNode::check_publish() const {
     const auto is_connected = [this](NodeId node) {
         return peers_->channel(node, peer::Lane::BULK) != nullptr;
     };
-    if (has_lost_majority_ && std::ranges::none_of(options_.other_nodes(), is_connected))
+    if (has_lost_majority_ &&
+        !options_.completes_majority(std::ranges::count_if(options_.other_nodes(), is_connected)))
         return no_follower_error();
     return is_serving() ? leader()->check_publish() : check_leading();
 }
@@ -375,7 +384,7 @@ void ReplicaNode::on_space_sampled(const SpaceSample& space) {
     follower_.on_space_sampled();
 }
 
-// A new leader first gets some time to find its majority in the other follower.
+// A new leader first gets some time to find its majority among the other followers.
 bool ReplicaNode::is_fetch_needed() const {
     if (std::holds_alternative<CandidateRole>(role_) || repair_.is_awaited_without_space())
         return true;
@@ -483,7 +492,7 @@ std::optional<OfficeHeld> ReplicaNode::office_held() const {
 // --- peers
 
 void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
-    peer_heard_at_ = env_.clock.now();
+    contact_.on_heard(channel.peer(), env_.clock.now());
     if (channel.lane() == peer::Lane::BULK) {
         prober_.on_channel_up(channel);
         if (!channel.is_dialed()) {
@@ -499,7 +508,7 @@ void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
 void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
     acceptor_.on_channel_down(channel);
     if (channel.lane() == peer::Lane::CONTROL && channel.is_dialed())
-        election_.on_voter_lost(channel.peer());
+        election_.on_connection_lost(channel.peer());
     if (channel.lane() == peer::Lane::BULK) {
         prober_.on_channel_down(channel);
         if (channel.is_dialed()) {
@@ -520,10 +529,22 @@ void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
 Result<void> ReplicaNode::on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
                                    ByteSpan payload) {
     if (channel.lane() == peer::Lane::CONTROL) {
-        peer_heard_at_ = env_.clock.now();
-        has_lost_majority_ = false;
+        const MonoTime now = env_.clock.now();
+        contact_.on_heard(channel.peer(), now);
+        if (op == peer::Op::HEARTBEAT || op == peer::Op::PREPARE) contact_.on_leader_heard(now);
+        if (now < contact_.majority_heard_at() + LEASE) has_lost_majority_ = false;
+        if (op == peer::Op::PROBE_REPLY && channel.is_dialed()) {
+            election_.on_probe_reply(channel.peer(),
+                                     MORTAR_TRY(peer::decode<peer::ProbeReply>(payload)));
+            return {};
+        }
     }
     if (channel.is_dialed()) return on_response(channel.peer(), op, payload);
+    if (op == peer::Op::PROBE) {
+        const auto probe = MORTAR_TRY(peer::decode<peer::Probe>(payload));
+        channel.send_message(peer::ProbeReply{probe.sent_at});
+        return {};
+    }
     return channel.lane() == peer::Lane::CONTROL ? on_control_request(fiber, channel, op, payload)
                                                  : on_bulk_request(fiber, channel, op, payload);
 }
@@ -572,9 +593,6 @@ Result<void> ReplicaNode::on_bulk_request(Fiber& fiber, peer::PeerChannel& chann
         case Op::OFFLINE:
             offline_->on_report(channel.peer(), MORTAR_TRY(decode<Offline>(payload)));
             if (!signal_.is_stopping()) offline_->on_offline();
-            return {};
-        case Op::PROBE:
-            channel.send_message(ProbeReply{MORTAR_TRY(decode<Probe>(payload)).sent_at});
             return {};
         case Op::FETCH:
             return reads_.on_fetch(fiber, channel, MORTAR_TRY(decode<Fetch>(payload)));

@@ -30,6 +30,7 @@
 #include "core/replica/leader_role.h"
 #include "core/replica/log_repair.h"
 #include "core/replica/mark_clearer.h"
+#include "core/replica/peer_contact.h"
 #include "core/replica/read_server.h"
 
 namespace mortar {
@@ -56,7 +57,7 @@ struct ReplicaStatus {
     bool needs_repair = false;     // marked, corrupt or unreadable data on this node
     std::optional<Error> trouble;  // while no leader is known: why the latest election gave none
     std::vector<FollowerStatus> followers;
-    // This node led until no majority answered it, and has heard from no peer since.
+    // This node led until no majority answered it, and has heard from none since.
     bool has_lost_majority = false;
     // With a leader: why no other node may be stopped now. Empty if one may.
     std::string not_ready;
@@ -117,7 +118,7 @@ class ReplicaNode final : public peer::PeerHandler,
     ReplicaStatus status() const;
     // It then learns of a new leader or of new metadata late or never, because it must save them first.
     bool has_slow_disk() const;
-    // It does not serve, and has heard from no peer for some time or has a slow disk and no leader. Clients should ask another node.
+    // It does not serve, and has heard from no majority for some time or has a slow disk and no leader. Clients should ask another node.
     bool is_cut_off() const;
     // The same, of a leader's office alone: cheap enough to be asked at every turn of a simulated cluster.
     std::optional<OfficeHeld> office_held() const;
@@ -229,7 +230,7 @@ class ReplicaNode final : public peer::PeerHandler,
     std::variant<FollowerRole, PreCandidateRole, CandidateRole, LeaderRole> role_;
     bool has_served_ = false;  // since this process started
     bool has_lost_majority_ = false;
-    MonoTime peer_heard_at_;
+    PeerContact contact_;
 };
 
 }  // namespace mortar

@@ -37,13 +37,23 @@ bool covers_majority(const ReplicaClaim& holder, std::span<const ReplicaClaim> c
     return static_cast<std::size_t>(count) >= majority_of(node_count);
 }
 
+template <class Predicate>
+std::size_t count_claims(std::span<const ReplicaClaim> claims, Predicate is_counted) {
+    return static_cast<std::size_t>(std::ranges::count_if(claims, is_counted));
+}
+
 // The third case of choice.h: the log is within the fault budget again.
-bool covers_all_but_one(const ReplicaClaim& holder, std::span<const ReplicaClaim> claims,
-                        std::size_t node_count) {
-    return claims.size() == node_count &&
-           std::ranges::count_if(claims, is_usable) + 1 >= std::ssize(claims) &&
+bool covers_all_usable(const ReplicaClaim& holder, std::span<const ReplicaClaim> claims,
+                       std::size_t node_count) {
+    const std::size_t open_count = count_claims(claims, &ReplicaClaim::is_open);
+    const std::size_t marked_count = count_claims(claims, [](const ReplicaClaim& claim) {
+        return claim.is_open && claim.is_offline && !is_usable(claim);
+    });
+    const UnusableReplicas unusable{node_count - open_count, marked_count,
+                                    open_count - marked_count - count_claims(claims, is_usable)};
+    return unusable.leave_a_complete_one(node_count) &&
            std::ranges::all_of(claims, [&holder](const ReplicaClaim& other) {
-               return other.is_open && (!is_usable(other) || covers_claim(holder, other));
+               return !is_usable(other) || covers_claim(holder, other);
            });
 }
 
@@ -60,10 +70,12 @@ ReplicaClaim claim_in_vote(const NodePromise& promise, PartitionKey log) {
 }
 
 // A replica that only cannot be opened may be intact.
+bool is_corrupt(const ReplicaClaim& claim) {
+    return claim.is_open && !claim.is_readable;
+}
+
 bool is_beyond_budget(std::span<const ReplicaClaim> claims) {
-    return std::ranges::count_if(claims, [](const ReplicaClaim& claim) {
-               return claim.is_open && !claim.is_readable;
-           }) > 1;
+    return count_claims(claims, is_corrupt) > 1;
 }
 
 // As far as the claims tell, which may be too low.
@@ -109,9 +121,8 @@ ReplicaClaim ReplicaClaim::of(NodeId node_id, LeaderEpoch node_installed_epoch,
 const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::size_t node_count) {
     const ReplicaClaim* best = nullptr;
     for (const ReplicaClaim& claim : claims) {
-        const bool is_complete =
-            is_usable(claim) && (covers_majority(claim, claims, node_count) ||
-                                 covers_all_but_one(claim, claims, node_count));
+        const bool is_complete = is_usable(claim) && (covers_majority(claim, claims, node_count) ||
+                                                      covers_all_usable(claim, claims, node_count));
         if (is_complete && (best == nullptr || std::tuple(proven_epoch(claim), claim.end.last) >
                                                    std::tuple(proven_epoch(*best), best->end.last)))
             best = &claim;
@@ -121,9 +132,9 @@ const ReplicaClaim* choose_complete(std::span<const ReplicaClaim> claims, std::s
 
 std::optional<bool> needs_operator(std::span<const ReplicaClaim> claims, std::size_t node_count) {
     if (choose_complete(claims, node_count) != nullptr) return false;
-    if (claims.size() == node_count || is_beyond_budget(claims) ||
-        !std::ranges::all_of(claims, &ReplicaClaim::is_open))
-        return true;
+    const std::size_t closed_count = claims.size() - count_claims(claims, &ReplicaClaim::is_open);
+    const UnusableReplicas unusable{closed_count, 0, count_claims(claims, is_corrupt)};
+    if (claims.size() == node_count || !unusable.leave_a_complete_one(node_count)) return true;
     return std::nullopt;
 }
 
@@ -141,6 +152,8 @@ void resolve_obstacles(Choice& choice, std::span<const NodePromise> promises,
         if (const ReplicaClaim* complete =
                 was_offline ? choose_complete(claims, node_count) : nullptr) {
             choice.logs.push_back({obstacle.log, complete->node_id, complete->end});
+            if (!covers_majority(*complete, claims, node_count))
+                choice.relies_on_fault_budget = true;
         } else if (may_go_offline &&
                    (was_offline || is_beyond_budget(claims) || unusable.contains(obstacle.log))) {
             choice.offline.push_back(std::move(obstacle));

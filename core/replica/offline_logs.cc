@@ -217,12 +217,13 @@ void OfflineLogs::judge_outlooks() {
 }
 
 bool OfflineLogs::needs_election(const LeaderRole& leader) const {
-    // A log that no follower can open commits nothing. Offline, it is reported as such.
+    // A log that a majority cannot open commits nothing. Offline, it is reported as such.
     for (const auto& [node, report] : reports_) {
         for (const peer::OfflineReplica& replica : report.replicas) {
             const ReplicatedLog* log = logs_.find(replica.log);
             if (log != nullptr && !log->is_offline() &&
-                std::ranges::count(claims_of(replica.log), false, &ReplicaClaim::is_open) > 1)
+                options_.is_majority(
+                    std::ranges::count(claims_of(replica.log), false, &ReplicaClaim::is_open)))
                 return true;
         }
     }

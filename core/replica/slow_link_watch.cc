@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/replica/choice.h"
+
 namespace mortar {
 namespace {
 
@@ -18,11 +20,20 @@ SlowLinkWatch::SlowLinkWatch(peer::PeerRoster* peers, std::uint32_t probe_bytes_
     : peers_(peers), probe_bytes_min_(probe_bytes_min), started_at_(now) {}
 
 void SlowLinkWatch::on_tick(const std::vector<FollowerStatus>& followers, MonoTime now) {
-    bool is_congested = !followers.empty();
-    for (const FollowerStatus& follower : followers)
-        is_congested = probe(follower, now) >= CONGESTED_DELAY && is_congested;
+    std::size_t congested_count = 0;
+    std::size_t fast_count = 0;
+    for (const FollowerStatus& follower : followers) {
+        if (probe(follower, now) >= CONGESTED_DELAY) {
+            ++congested_count;
+        } else if (follower.is_installed) {
+            ++fast_count;
+        }
+    }
     ticked_at_ = now;
-    if (!is_congested) return sample_.reset();
+    // It matters when every commit waits for a congested link, and the followers could do without this node.
+    const std::size_t majority = majority_of(followers.size() + 1);
+    if (fast_count + 1 >= majority || fast_count + congested_count < majority)
+        return sample_.reset();
     if (now >= congested_at_ + CALM_TIME) {
         request_spacing_ = {};
         may_request_at_ = now;

@@ -1,6 +1,6 @@
 // SlowLinkWatch tells a leader whether its own link limits the cluster, so that a follower would lead better.
 // While records are unconfirmed, it sends empty PROBEs behind them. A follower responds when it reads one, so their delay is that
-// of the link and not of a disk. If they are late to every follower, the links may still all be equally slow, or the load too
+// of the link and not of a disk. If they are late to a majority, the links may still all be equally slow, or the load too
 // high for any leader. The followers therefore measure the link between them, and the leader resigns only if that is much faster.
 // The time for which a busy leader leaves the replies unread does not count as delay.
 #pragma once
@@ -15,7 +15,7 @@
 
 namespace mortar {
 
-// The links are congested while a PROBE to each follower takes this long.
+// The links are congested while the PROBEs to a majority of the nodes take this long.
 inline constexpr Duration CONGESTED_DELAY = milliseconds(500);
 // The leader measures its own rate for so long before it asks the followers to measure theirs.
 inline constexpr Duration RATE_SAMPLE_TIME = milliseconds(600);

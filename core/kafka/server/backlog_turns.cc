@@ -1,7 +1,6 @@
 #include "core/kafka/server/backlog_turns.h"
 
 #include "core/fiber/deadline.h"
-#include "core/node/memory_budgets.h"
 #include "core/wire/outbox.h"
 
 namespace mortar::kafka {
@@ -18,11 +17,10 @@ constexpr Duration BACKLOG_MEMORY_POLL_INTERVAL = milliseconds(2);
 
 }  // namespace
 
-BacklogTurns::BacklogTurns(Env& env, std::uint64_t memory_max_bytes)
+BacklogTurns::BacklogTurns(Env& env, const MemoryBudgets& memory)
     : env_(env),
-      turns_(std::make_shared<Quota>(BACKLOG_TURNS_PER_DISK_READ *
-                                     divide_memory(memory_max_bytes).disk_read_count)),
-      outbox_bytes_max_(divide_memory(memory_max_bytes).outbox_bytes / 4 * 3) {}
+      turns_(std::make_shared<Quota>(BACKLOG_TURNS_PER_DISK_READ * memory.disk_read_count)),
+      outbox_bytes_max_(memory.outbox_bytes / 4 * 3) {}
 
 Result<void> BacklogTurns::wait(Fiber& fiber, TopicId topic_id, const OutboxBudget& memory,
                                 Turn& turn) {

@@ -11,6 +11,7 @@
 #include "core/env/env.h"
 #include "core/fiber/mutex.h"
 #include "core/fiber/quota.h"
+#include "core/node/memory_budgets.h"
 
 namespace mortar {
 class OutboxBudget;
@@ -22,7 +23,7 @@ class BacklogTurns {
   public:
     using Turn = std::optional<Quota::Claim>;
 
-    BacklogTurns(Env& env, std::uint64_t memory_max_bytes);
+    BacklogTurns(Env& env, const MemoryBudgets& memory);
 
     // The turn lasts until it is reset.
     Result<void> wait(Fiber& fiber, TopicId topic_id, const OutboxBudget& memory, Turn& turn);

@@ -13,8 +13,8 @@ constexpr Duration CATCH_UP_TIMEOUT = seconds(1);
 constexpr Duration CHANGE_TIMEOUT_MIN = seconds(5);
 constexpr Duration CHANGE_TIMEOUT_MAX = seconds(60);
 constexpr std::size_t SERVED_CALL_COUNT_MAX = 256;
-// Both followers together leave the leader room for other calls.
-constexpr std::uint64_t FORWARDED_CHANGE_COUNT_MAX = 112;
+// Of all followers together, which leaves the leader room for other calls.
+constexpr std::uint64_t FORWARDED_CHANGE_COUNT_MAX = 224;
 constexpr Duration BUSY_LEADER_PAUSE = milliseconds(20);
 
 Error leader_busy() {
@@ -65,7 +65,8 @@ Controller::Controller(const NodeParts& node, const Config& config, const Terms&
       terms_(terms),
       brokers_(brokers),
       next_call_id_(node.env.rng.stream("kafka.calls").next()),
-      forwarded_changes_(std::make_shared<Quota>(FORWARDED_CHANGE_COUNT_MAX)),
+      forwarded_changes_(std::make_shared<Quota>(
+          FORWARDED_CHANGE_COUNT_MAX / std::max<std::size_t>(config.peers.size() - 1, 2))),
       serving_(node.env.scheduler) {
     brokers_.set_on_call(std::bind_front(&Controller::on_call, this));
 }

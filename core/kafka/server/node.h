@@ -53,7 +53,7 @@ struct Node : NodeParts {
     std::shared_ptr<Quota> rewritten_memory;
     FetchSessions fetch_sessions;
     ReadAheadBudget read_ahead;
-    BacklogTurns backlog_turns{env, config.memory_max_bytes};
+    BacklogTurns backlog_turns{env, divide_memory(config.memory_max_bytes, config.peers.size())};
     // Long descriptions of settings yield while they are encoded, and only one at a time may take that memory.
     std::shared_ptr<Quota> description_turn = std::make_shared<Quota>(1);
     // Rises with each change of the tokens, users or ACLs.

@@ -163,7 +163,7 @@ TEST(QuorumLevels, from_three_nodes_to_one_and_back) {
         answer = publish(seq);
         return answer.code == ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH;
     })) << name_of(answer.code);
-    EXPECT_EQ(answer.text, "no follower can confirm: start or repair one, then retry");
+    EXPECT_EQ(answer.text, "too few followers can confirm: start or repair one, then retry");
     EXPECT_TRUE(cluster.is_quorum_state(leader, 2));
 
     // Back. Which of the two leads is theirs to decide; the connection stays (R4), the sequence is stored once.

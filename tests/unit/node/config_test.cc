@@ -148,10 +148,10 @@ TEST(Config, each_refusal_says_what_is_wrong) {
          "ws_origins: \"example.org\" is not an origin; allowed: an array of origins such as "
          "\"https://example.org\" or \"http://localhost:*\"; empty rejects all"},
         {"{\"peers\":{}}",
-         "peers: {} is an object; allowed: an array of 1 or 3 entries {\"node_id\", \"addr\", "
+         "peers: {} is an object; allowed: an array of 1, 3 or 5 entries {\"node_id\", \"addr\", "
          "\"client_addr\"?}"},
         {"{\"peers\":[]}",
-         "peers: [] has 0 entries; allowed: an array of 1 or 3 entries {\"node_id\", \"addr\", "
+         "peers: [] has 0 entries; allowed: an array of 1, 3 or 5 entries {\"node_id\", \"addr\", "
          "\"client_addr\"?}"},
         {"{\"peers\":[7]}",
          "peers[0]: 7 is a whole number; allowed: {\"node_id\", \"addr\", \"client_addr\"?}"},
@@ -167,7 +167,7 @@ TEST(Config, each_refusal_says_what_is_wrong) {
          "others reach that "
          "node"},
         {"{\"peers\":[{\"node_id\":1,\"addr\":\"a:1\"}]}",
-         "peers: no entry for this node, node_id 0; allowed: 1 or 3 entries, one of them this "
+         "peers: no entry for this node, node_id 0; allowed: 1, 3 or 5 entries, one of them this "
          "node"},
         {"{\"leader_priority\":[1]}",
          "leader_priority: [1] is not the peers; allowed: the node_id of each peer once"},

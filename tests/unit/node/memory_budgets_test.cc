@@ -35,6 +35,15 @@ TEST(MemoryBudgets, state_at_its_limits_fits_beside_the_reserve) {
     }
 }
 
+TEST(MemoryBudgets, reserve_more_for_four_followers) {
+    EXPECT_EQ(memory_bytes_min(3), 512 * MIB);
+    EXPECT_EQ(memory_bytes_min(5), 576 * MIB);
+    const MemoryBudgets of_three = divide_memory(512 * MIB, 3);
+    const MemoryBudgets of_five = divide_memory(576 * MIB, 5);
+    EXPECT_EQ(of_five.reserved_bytes, of_three.reserved_bytes + 64 * MIB);
+    EXPECT_EQ(of_five.state.kafka_group_bytes, of_three.state.kafka_group_bytes);
+}
+
 TEST(MemoryBudgets, are_as_documented_by_default) {
     const MemoryBudgets budgets = divide_memory(Config{}.memory_max_bytes);
     EXPECT_EQ(budgets.unfinished_frame_bytes, wire::UNFINISHED_FRAME_BYTES_MAX);

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "core/replica/offline_mark.h"
+
 namespace mortar::choice_test {
 namespace {
 
@@ -189,6 +191,67 @@ TEST(Choice, goes_on_when_all_were_heard_and_at_most_one_is_faulty) {
     EXPECT_EQ(choose({holds(1, 4, {INTACT, 5}), holds(2, 4, {FAULTY, 6}), holds(3, 4, {FAULTY, 4})})
                   .outcome,
               ChoiceOutcome::UNCLEAN);
+}
+
+TEST(Choice, of_five_needs_a_fourth_vote_beside_a_torn_copy) {
+    std::vector<NodePromise> votes = {holds(1, 4, {UNCERTAIN, 9}), holds(2, 4, {UNCERTAIN, 10}),
+                                      holds(3, 4, {INTACT, 8})};
+    EXPECT_EQ(choose(votes, 5).outcome, ChoiceOutcome::UNCLEAN);
+    votes.push_back(holds(4, 4, {FAULTY, 11}));
+    EXPECT_EQ(taken(choose(votes, 5)), "2:10");
+    votes[2] = holds(3, 4, {FAULTY, 11});
+    EXPECT_EQ(choose(votes, 5).outcome, ChoiceOutcome::UNCLEAN);
+    votes.push_back(holds(5, 4, {INTACT, 7}));
+    EXPECT_EQ(taken(choose(votes, 5)), "2:10");
+}
+
+// Nodes 1 to 3 have confirmed record 10. One node may have lost data, and each of the others may be missing or look torn.
+TEST(Choice, of_five_keeps_a_committed_record_within_the_fault_budget) {
+    std::size_t chosen_count = 0;
+    for (std::uint16_t victim = 1; victim <= 5; ++victim) {
+        for (int combination = 0; combination < 3 * 3 * 3 * 3 * 3; ++combination) {
+            std::vector<NodePromise> votes;
+            int rest = combination;
+            for (std::uint16_t node = 1; node <= 5; ++node, rest /= 3) {
+                const std::uint64_t last = node <= 3 ? 10 : 9;
+                if (node == victim) {
+                    const std::vector losses = {blank(node), holds(node, 4, {FAULTY, last}),
+                                                holds(node, 4, {UNCERTAIN, last - 1})};
+                    votes.push_back(losses[static_cast<std::size_t>(rest % 3)]);
+                } else if (rest % 3 != 0) {
+                    votes.push_back(holds(node, 4, {rest % 3 == 1 ? INTACT : UNCERTAIN, last}));
+                }
+            }
+            const Choice choice = choose(votes, 5);
+            if (votes.size() == 5) {
+                EXPECT_EQ(choice.outcome, ChoiceOutcome::CHOSEN) << victim << " " << combination;
+            }
+            if (choice.outcome != ChoiceOutcome::CHOSEN) continue;
+            ++chosen_count;
+            EXPECT_EQ(choice.logs.back().end.last, Sequence(10)) << victim << " " << combination;
+        }
+    }
+    EXPECT_GT(chosen_count, 500u);
+}
+
+// Record 10 is on nodes 1, 2 and 5. Node 1 has lost it to a corruption that looks like a torn tail, and node 2 has postponed the log.
+TEST(Choice, of_five_does_not_take_a_postponed_replica_for_the_corrupt_one) {
+    NodePromise postponed = holds(2, 5, {FAULTY_UNCERTAIN, 10});
+    postponed.given.copies[0].faulty_from =
+        OfflineMark{LeaderEpoch(4), false, false, true}.encode();
+    std::vector<NodePromise> votes = {holds(1, 4, {UNCERTAIN, 9}), postponed,
+                                      holds(3, 4, {INTACT, 9}), holds(4, 4, {INTACT, 9})};
+    EXPECT_EQ(choose(votes, 5).outcome, ChoiceOutcome::UNCLEAN);
+    votes.push_back(holds(5, 5, {INTACT, 10}));
+    EXPECT_EQ(taken(choose(votes, 5)), "5:10");
+}
+
+TEST(Choice, says_when_a_missing_node_could_have_more) {
+    std::vector<NodePromise> votes = {holds(1, 4, {UNCERTAIN, 9}), holds(2, 4, {UNCERTAIN, 9}),
+                                      holds(3, 4, {INTACT, 9}), holds(4, 4, {INTACT, 9})};
+    EXPECT_TRUE(choose(votes, 5).relies_on_fault_budget);
+    votes[1] = holds(2, 4, {INTACT, 9});
+    EXPECT_FALSE(choose(votes, 5).relies_on_fault_budget);
 }
 
 // Its partitions are not open, so its promise does not name them.

@@ -27,8 +27,8 @@ NodePromise blank(std::uint16_t node) {
     return promise;
 }
 
-Choice choose(const std::vector<NodePromise>& promises) {
-    return choose_despite_loss(promises, NodeId(1));
+Choice choose(const std::vector<NodePromise>& promises, std::size_t node_count = 3) {
+    return choose_despite_loss(promises, node_count, NodeId(1));
 }
 
 void expect_chosen(const Choice& choice, std::uint16_t node, std::uint64_t last) {
@@ -40,6 +40,12 @@ void expect_chosen(const Choice& choice, std::uint16_t node, std::uint64_t last)
 TEST(ForcedElection, takes_the_longer_replica_even_if_it_is_uncertain) {
     expect_chosen(choose({vote(1, CopyState::INTACT, 5), vote(2, CopyState::UNCERTAIN, 7)}), 2, 7);
     expect_chosen(choose({vote(1, CopyState::UNCERTAIN, 5), vote(2, CopyState::INTACT, 7)}), 2, 7);
+}
+
+TEST(ForcedElection, does_not_take_two_intact_replicas_of_five_for_a_majority) {
+    const std::vector votes = {vote(1, CopyState::INTACT, 5), vote(2, CopyState::INTACT, 5),
+                               vote(3, CopyState::UNCERTAIN, 7)};
+    expect_chosen(choose(votes, 5), 3, 7);
 }
 
 TEST(ForcedElection, takes_nothing_from_a_blank_node) {

@@ -233,6 +233,10 @@ class MemoryLog final : public ReplicatedLog {
             MORTAR_TRY(
                 env_->scheduler.sleep_until(fiber, deadline_after(env_->clock, flush_time_)));
         }
+        if (checkpoint_time > Duration()) {
+            MORTAR_TRY(
+                env_->scheduler.sleep_until(fiber, deadline_after(env_->clock, checkpoint_time)));
+        }
         known_durable = flushed_;
         return {};
     }
@@ -244,6 +248,7 @@ class MemoryLog final : public ReplicatedLog {
     int cut_count = 0;
     int repair_count = 0;
     Duration next_read_time;
+    Duration checkpoint_time;
     Sequence continues_batch;  // a read from here begins one sequence earlier
     bool cannot_read = false;
     bool cannot_repair = false;

@@ -1000,23 +1000,19 @@ TEST(ReadOnly, makes_a_leader_resign_only_if_it_lost_a_connection_to_each_follow
 TEST(InstallingLeader, resigns_if_it_lost_a_connection_to_each_follower) {
     Cluster cluster;
     start_with_records(cluster);
-    for (const std::size_t i : {1u, 2u})
-        cluster[i].log().set_flush_time(seconds(60));
-    cluster.publish();
-    cluster.world.run_for(milliseconds(100));
+    for (const std::size_t i : {0u, 2u})
+        cluster[i].log().checkpoint_time = seconds(60);
     cluster[0].kill(false);
     cluster[0].sim.restart();
     cluster[0].start(3);
-    const auto is_installing = [&] {
-        return cluster[0].replica && cluster[0].replica->status().followers.size() == 2;
-    };
+    const auto is_installing = [&] { return cluster[1].replica->status().followers.size() == 2; };
     ASSERT_TRUE(cluster.run_until(is_installing, seconds(3))) << cluster.lines;
     cluster.world.run_for(seconds(1));
-    for (const NodeId follower : {NodeId(1), NodeId(2)})
-        cluster[0].links->channel(follower, peer::Lane::BULK)->close();
+    for (const NodeId follower : {NodeId(0), NodeId(2)})
+        cluster[1].links->channel(follower, peer::Lane::BULK)->close();
     cluster.world.run_for(BROKEN_LINK_WAIT - seconds(2));
     ASSERT_TRUE(is_installing()) << cluster.lines;
-    ASSERT_FALSE(cluster[0].office_epoch);
+    ASSERT_FALSE(cluster[1].office_epoch);
     cluster.world.run_for(seconds(2));
     EXPECT_EQ(count_of(cluster.lines, "leader_links_unwell"), 1u) << cluster.lines;
 }

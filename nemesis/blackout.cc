@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <iterator>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,11 +38,14 @@ std::vector<MonoTime> draw_outage_times(const FaultParameters& parameters, Rng& 
 // One fault for each broker, all over by `end`. corrupted: the name of a broker, or empty.
 std::vector<Fault> draw_outage(const std::vector<std::string>& brokers,
                                const std::string& corrupted, MonoTime at, MonoTime end, Rng& rng) {
-    const std::string& late = brokers[rng.below(brokers.size())];
+    std::set<std::string> late = {brokers[rng.below(brokers.size())]};
+    // Of five brokers, it is mostly two.
+    if (brokers.size() > 3) late.insert(brokers[rng.below(brokers.size())]);
     std::vector<Fault> faults;
     for (const std::string& broker : brokers) {
-        const Duration down = milliseconds(broker == late ? rng.between(LATE_MS_MIN, LATE_MS_MAX)
-                                                          : rng.between(1, EARLY_MS_MAX));
+        const Duration down =
+            milliseconds(late.contains(broker) ? rng.between(LATE_MS_MIN, LATE_MS_MAX)
+                                               : rng.between(1, EARLY_MS_MAX));
         faults.push_back({at, broker == corrupted ? "blackout-rot" : "blackout", broker,
                           std::min(down, end - at), rng.next()});
     }

@@ -61,6 +61,15 @@ class Partition final : public Nemesis {
             add_ways(ways, node, others, direction);
             return ways;
         }
+        if (others.size() > 2 && rng.one_in(2)) {
+            // A minority of two, which still see each other.
+            std::vector<SimNode*> majority = others;
+            SimNode* companion = others[rng.below(others.size())];
+            std::erase(majority, companion);
+            add_ways(ways, node, majority, direction);
+            add_ways(ways, *companion, majority, direction);
+            return ways;
+        }
         switch (rng.below(5)) {
             case 0:  // the classic one: a minority of one, which clients may still reach
                 add_ways(ways, node, others, Direction::BOTH);

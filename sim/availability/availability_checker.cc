@@ -9,9 +9,22 @@
 
 namespace mortar::sim {
 
+std::vector<AvailabilityChecker::Majority> AvailabilityChecker::smallest_majorities(
+    std::size_t broker_count) {
+    std::vector<Majority> all;
+    for (unsigned members = 0; members < 1U << broker_count; ++members) {
+        Majority majority;
+        for (std::size_t broker = 0; broker < broker_count; ++broker) {
+            if ((members >> broker & 1) != 0) majority.push_back(broker);
+        }
+        if (majority.size() == broker_count / 2 + 1) all.push_back(std::move(majority));
+    }
+    return all;
+}
+
 Result<void> AvailabilityChecker::look() {
     const bool has_fault =
-        !std::ranges::all_of(MAJORITIES, [this](Majority each) { return works(each); });
+        !std::ranges::all_of(majorities_, [this](const Majority& each) { return works(each); });
     for (const Traffic& traffic : traffic_) {
         const auto oldest = oldest_majority(traffic);
         if (!oldest) continue;
@@ -29,36 +42,40 @@ bool AvailabilityChecker::works(BrokerNode& broker) {
            disk.delay_max == Duration{};
 }
 
-std::int64_t AvailabilityChecker::link_bytes_per_second(Majority majority) const {
+std::int64_t AvailabilityChecker::link_bytes_per_second(const Majority& majority) const {
     const SimNetwork& network = world_.network();
-    const SimNode& one = brokers_[majority.one]->node();
-    const SimNode& other = brokers_[majority.other]->node();
     std::int64_t bytes_per_ms = network.speed().bytes_per_ms;
-    for (const PathFault& path : {network.path(one, other), network.path(other, one)}) {
-        if (path.is_blocked) return 0;
-        if (path.bytes_per_ms != 0) bytes_per_ms = std::min(bytes_per_ms, path.bytes_per_ms);
+    for (const std::size_t from : majority) {
+        for (const std::size_t to : majority) {
+            if (from == to) continue;
+            const PathFault path = network.path(brokers_[from]->node(), brokers_[to]->node());
+            if (path.is_blocked) return 0;
+            if (path.bytes_per_ms != 0) bytes_per_ms = std::min(bytes_per_ms, path.bytes_per_ms);
+        }
     }
     return bytes_per_ms * 1000;
 }
 
-bool AvailabilityChecker::works(Majority majority) const {
+bool AvailabilityChecker::works(const Majority& majority) const {
     std::int64_t offered_bytes_per_second = 0;
     for (const Traffic& traffic : traffic_)
         offered_bytes_per_second += traffic.bytes_per_second();
-    return works(*brokers_[majority.one]) && works(*brokers_[majority.other]) &&
+    return std::ranges::all_of(majority,
+                               [this](std::size_t each) { return works(*brokers_[each]); }) &&
            link_bytes_per_second(majority) > 2 * offered_bytes_per_second;
 }
 
-// A torn tail that is not provably unfinished may have held records that only the third broker has now.
-bool AvailabilityChecker::needs_third_vote(Majority majority) const {
-    if (std::ranges::any_of(MAJORITIES,
-                            [&](Majority each) { return each != majority && works(each); }))
-        return false;
-    BrokerNode& one = *brokers_[majority.one];
-    BrokerNode& other = *brokers_[majority.other];
-    if (one.replica_view().is_leader || other.replica_view().is_leader) return false;
-    return read_marks(one.durable_image()).has_lost_end ||
-           read_marks(other.durable_image()).has_lost_end;
+// A torn tail that is not provably unfinished may have held records that only the other brokers have now.
+bool AvailabilityChecker::needs_further_vote(const Majority& majority) const {
+    const auto is_another = [&](const Majority& each) { return each != majority && works(each); };
+    const auto leads = [this](std::size_t each) {
+        return brokers_[each]->replica_view().is_leader;
+    };
+    const auto has_lost_end = [this](std::size_t each) {
+        return read_marks(brokers_[each]->durable_image()).has_lost_end;
+    };
+    return std::ranges::none_of(majorities_, is_another) && std::ranges::none_of(majority, leads) &&
+           std::ranges::any_of(majority, has_lost_end);
 }
 
 bool AvailabilityChecker::holds(std::size_t broker, const Traffic& traffic,
@@ -80,11 +97,11 @@ bool AvailabilityChecker::holds(std::size_t broker, const Traffic& traffic,
 std::optional<std::pair<MonoTime, AvailabilityChecker::Majority>>
 AvailabilityChecker::oldest_majority(const Traffic& traffic) {
     std::optional<std::pair<MonoTime, Majority>> oldest;
-    for (const Majority majority : MAJORITIES) {
+    for (const Majority& majority : majorities_) {
         const std::int64_t slack_bytes = link_bytes_per_second(majority);
-        if (!works(majority) || needs_third_vote(majority) ||
-            !holds(majority.one, traffic, slack_bytes) ||
-            !holds(majority.other, traffic, slack_bytes)) {
+        if (!works(majority) || needs_further_vote(majority) ||
+            !std::ranges::all_of(
+                majority, [&](std::size_t each) { return holds(each, traffic, slack_bytes); })) {
             able_since_.erase({traffic.log(), majority});
             continue;
         }
@@ -96,7 +113,7 @@ AvailabilityChecker::oldest_majority(const Traffic& traffic) {
 }
 
 Result<void> AvailabilityChecker::judge(const Traffic& traffic, bool is_producer, MonoTime since,
-                                        Majority majority) {
+                                        const Majority& majority) {
     const MonoTime waits_since =
         is_producer ? traffic.producer_waits_since() : traffic.consumer_waits_since();
     if (waits_since == NEVER) return {};
@@ -107,14 +124,19 @@ Result<void> AvailabilityChecker::judge(const Traffic& traffic, bool is_producer
         return {};
     const Traffic::Plan& plan = traffic.plan();
     const ClientProtocol protocol = is_producer ? plan.producer : plan.consumer;
+    std::string names;
+    for (const std::size_t each : majority)
+        names += (names.empty()             ? ""
+                  : each == majority.back() ? " and "
+                                            : ", ") +
+                 brokers_[each]->name();
     return make_error(
         ErrorCode::TIMED_OUT,
-        fmt::format("the {} {} of topic {} has waited {} ms for message {}, although {} and {} "
+        fmt::format("the {} {} of topic {} has waited {} ms for message {}, although {} "
                     "work and hold its partition",
                     protocol == ClientProtocol::KAFKA ? "Kafka" : "native",
                     is_producer ? "producer" : "consumer", plan.topic, wait.to_ms(),
-                    is_producer ? traffic.acknowledged_count() : traffic.settled_count(),
-                    brokers_[majority.one]->name(), brokers_[majority.other]->name()));
+                    is_producer ? traffic.acknowledged_count() : traffic.settled_count(), names));
 }
 
 }  // namespace mortar::sim

@@ -3,7 +3,7 @@
 //   - A broker works if its process runs and its disk neither hangs nor is slowed down.
 //   - A link works if it is not cut and carries twice what the clients offer.
 //   - A broker holds a partition if its disk lacks no more of the acknowledged messages than the link carries in a second.
-//   - Two brokers cannot elect a leader without the third while one of them cannot prove that it has lost nothing.
+//   - A bare majority cannot elect a leader while one of its brokers cannot prove that it has lost nothing.
 // A producer's wait for a message ends with its acknowledgement, and a consumer's with the confirmation of its ACK or commit. Only
 // the time for which one majority has lasted counts.
 // Errors: TIMED_OUT, whose detail names the client and the majority.
@@ -12,6 +12,7 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "sim/availability/traffic.h"
 #include "sim/base/broker_node.h"
@@ -38,26 +39,24 @@ class AvailabilityChecker {
     Duration longest_wait() const { return longest_wait_; }
 
   private:
-    struct Majority {
-        std::size_t one;
-        std::size_t other;
-        auto operator<=>(const Majority&) const = default;
-    };
-    static constexpr Majority MAJORITIES[] = {{0, 1}, {0, 2}, {1, 2}};
+    using Majority = std::vector<std::size_t>;  // indexes of brokers, ascending
 
+    static std::vector<Majority> smallest_majorities(std::size_t broker_count);
     static bool works(BrokerNode& broker);
-    // In the slower direction; 0 if either is cut.
-    std::int64_t link_bytes_per_second(Majority majority) const;
-    bool works(Majority majority) const;
-    bool needs_third_vote(Majority majority) const;
+    // Of the slowest path between its brokers; 0 if one is cut.
+    std::int64_t link_bytes_per_second(const Majority& majority) const;
+    bool works(const Majority& majority) const;
+    bool needs_further_vote(const Majority& majority) const;
     bool holds(std::size_t broker, const Traffic& traffic, std::int64_t slack_bytes);
     // The majority that has worked and held the partition for the longest time, and since when.
     std::optional<std::pair<MonoTime, Majority>> oldest_majority(const Traffic& traffic);
-    Result<void> judge(const Traffic& traffic, bool is_producer, MonoTime since, Majority majority);
+    Result<void> judge(const Traffic& traffic, bool is_producer, MonoTime since,
+                       const Majority& majority);
 
     SimWorld& world_;
     const Brokers& brokers_;
     const std::deque<Traffic>& traffic_;
+    std::vector<Majority> majorities_ = smallest_majorities(brokers_.size());
     std::map<std::pair<PartitionKey, Majority>, MonoTime> able_since_;
     std::map<std::pair<PartitionKey, std::size_t>, LogFollower> replicas_;  // by broker
     std::optional<MonoTime> silenced_at_;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 
 #include "core/replica/leader_role.h"
@@ -39,6 +40,7 @@ class AvailabilityTrial {
         MORTAR_TRY(watched_.add_traffic({"native", NATIVE, NATIVE}));
         MORTAR_TRY(watched_.add_traffic({"kafka", KAFKA, KAFKA}));
         MORTAR_TRY(watch_between(0, 1'000));
+        if (cluster_.brokers().size() > 3) MORTAR_TRY(lose_another_node(FAULTS.at(number - 1)));
         MORTAR_TRY((this->*FAULTS.at(number - 1))());
         // A broker that is preferred but still useless must not get the leadership back.
         const Duration extra = rng_.one_in(8) ? PREFERRED_LEADER_WAIT + PAUSE_MAX : seconds(1);
@@ -53,6 +55,20 @@ class AvailabilityTrial {
 
   private:
     using Direction = WatchedCluster::Direction;
+
+    // Five brokers must bear two faults. A cut can also strike two brokers at once.
+    Result<void> lose_another_node(Result<void> (AvailabilityTrial::*next_fault)()) {
+        cuts_off_two_ = next_fault == &AvailabilityTrial::cut_peers && rng_.one_in(2);
+        if (cuts_off_two_) return {};
+        BrokerNode& lost = cluster_.draw_other(*MORTAR_TRY(leader()));
+        cluster_.write_off(lost);
+        if (rng_.one_in(2)) {
+            watched_.kill(lost);
+        } else {
+            watched_.cut_power(lost);
+        }
+        return watch_between(0, 2'000);
+    }
 
     Result<void> lose_node() {
         watched_.kill(*MORTAR_TRY(draw_victim()));
@@ -73,7 +89,14 @@ class AvailabilityTrial {
     Result<void> cut_peers() {
         BrokerNode& victim = *MORTAR_TRY(draw_victim());
         const Direction direction = draw_direction();
-        if (rng_.one_in(5)) {
+        if (cuts_off_two_) {
+            BrokerNode& companion = cluster_.draw_other(victim);
+            for (BrokerNode* other : cluster_.others_of(victim)) {
+                if (other == &companion) continue;
+                watched_.break_link(victim, *other, direction, TRIAL_CUT);
+                watched_.break_link(companion, *other, direction, TRIAL_CUT);
+            }
+        } else if (rng_.one_in(5)) {
             watched_.break_link(victim, cluster_.draw_other(victim), direction, TRIAL_CUT);
         } else {
             watched_.break_peer_links(victim, direction, TRIAL_CUT);
@@ -109,7 +132,12 @@ class AvailabilityTrial {
         BrokerNode& first = *MORTAR_TRY(leader());
         BrokerNode& second = cluster_.draw_other(first);
         watched_.break_peer_links(first, Direction::BOTH, slow);
-        watched_.break_link(second, cluster_.third(first, second), Direction::BOTH, slow);
+        std::vector<BrokerNode*> followers = cluster_.others_of(first);
+        std::iter_swap(followers.begin(), std::ranges::find(followers, &second));
+        for (std::size_t i = 0; i < followers.size(); ++i) {
+            for (std::size_t k = i + 1; k < followers.size(); ++k)
+                watched_.break_link(*followers[i], *followers[k], Direction::BOTH, slow);
+        }
         MORTAR_TRY(watched_.watch(seconds(4)));
         MORTAR_TRY(cluster_.expect(cluster_.leader() == &first,
                                    "a leader stays while all links are equally slow"));
@@ -155,7 +183,7 @@ class AvailabilityTrial {
         });
     }
 
-    // One broker keeps failing and returning. Nothing that it does may keep the other two from serving.
+    // One broker keeps failing and returning. Nothing that it does may keep the others from serving.
     Result<void> flap(const std::function<Result<void>(BrokerNode&, std::int64_t)>& fail_once) {
         BrokerNode& victim = *MORTAR_TRY(draw_victim());
         const std::int64_t period_ms_max = rng_.between(500, 3'000);
@@ -308,6 +336,7 @@ class AvailabilityTrial {
     DrillCluster& cluster_;
     Rng& rng_;
     WatchedCluster watched_;
+    bool cuts_off_two_ = false;
 };
 
 // The disks and the network are as varied as the run's. No message expires or fails.

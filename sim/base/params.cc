@@ -72,7 +72,7 @@ struct Row {
 std::vector<Row> world_rows() {
     using enum Part;
     return {
-        {WORLD, "nodes", "", "broker nodes: 1 or 3", 1, 3, always(3), one_of({1, 3, 3, 3})},
+        {WORLD, "nodes", "", "broker nodes: 1, 3 or 5", 1, 5, always(3), one_of({1, 3, 3, 3})},
         {WORLD, "duration_s", "s", "simulated time with faults on", 1, 3600, always(30),
          one_of({10, 30, 30, 60})},
         {WORLD, "duration_ms", "ms", "as duration_s and in its place, 0 = not", 0, 3600000,
@@ -506,9 +506,9 @@ std::string_view Params::script_name(const std::string& name, std::uint64_t numb
 Result<void> Params::check_pin(const std::string& name, std::uint64_t value) {
     for (const Row& row : rows()) {
         if (row.name != name) continue;
-        // A cluster has one node or three (contract, peers).
-        if (name == "nodes" && value == 2)
-            return make_error(ErrorCode::INVALID_ARGUMENT, "parameter nodes is 1 or 3, not 2");
+        if (name == "nodes" && (value == 2 || value == 4))
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              "parameter nodes is 1, 3 or 5, not " + std::to_string(value));
         if (value >= row.low && value <= row.high) return {};
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           "parameter " + name + " may be " + std::to_string(row.low) + ".." +

@@ -555,6 +555,8 @@ const std::vector<RareEvent>& rare_events() {
          OFTEN},
         {BOTH, "kafka producer: it gives up open batches", "it goes on in a later producer epoch",
          OFTEN},
+        {NONE, "election: a voter is gone before it has confirmed its vote",
+         "only in a cluster of five; the election fails"},
         {NONE, "kafka checker: a stored batch follows a failed one",
          "it gets an error too, and its retry succeeds"},
         {NONE, "kafka checker: a batch is acknowledged twice", "both name the same offsets"},

@@ -84,6 +84,7 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "compact-during-a-clean-restart",
                                                 "fail-to-sync-the-rename-of-a-repair",
                                                 "hand-over-while-a-backup-is-idle",
-                                                "let-the-old-leader-decide-a-split-vote"};
+                                                "let-the-old-leader-decide-a-split-vote",
+                                                "lose-a-voter-before-the-last-vote"};
 
 }  // namespace mortar::sim

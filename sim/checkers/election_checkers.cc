@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "core/base/assert.h"
 #include "core/replica/timing.h"
@@ -36,7 +37,7 @@ class LeaseBacked : public Checker {
         for (const ReplicaView& view : views) {
             if (!world_.clocks_keep_margin || !view.is_leader || view.lease_until <= view.now)
                 continue;
-            const Duration beyond = view.lease_until - promised_until_[view.leader_epoch];
+            const Duration beyond = view.lease_until - backed_until(view.leader_epoch);
             judge(beyond <= Duration{}, "a lease ends before the promise of a follower does", [&] {
                 return Seen{fmt::format("the lease of broker{} in leader_epoch {} is {} us longer",
                                         view.broker + 1, view.leader_epoch.value, beyond.to_us())};
@@ -68,8 +69,16 @@ class LeaseBacked : public Checker {
     void on_heard(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         constexpr std::int64_t MILLION = 1'000'000;
         heard_[frame.from] = {leader_epoch, frame.now};
-        MonoTime& until = promised_until_[leader_epoch];
+        MonoTime& until = promised_until_[leader_epoch][frame.from];
         until = std::max(until, frame.now + LEASE * MILLION / (MILLION + frame.drift_ppm));
+    }
+    // As long as the promises of enough followers for a majority last.
+    MonoTime backed_until(LeaderEpoch leader_epoch) {
+        std::vector<MonoTime> ends(world_.durable.size());
+        for (const auto& [follower, until] : promised_until_[leader_epoch])
+            ends[follower] = until;
+        std::ranges::sort(ends, std::greater<>());
+        return ends[ends.size() / 2 - 1];
     }
     void judge_vote(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         const Heard& heard = heard_[frame.from];
@@ -86,7 +95,7 @@ class LeaseBacked : public Checker {
 
     const WorldView& world_;
     std::map<std::size_t, Heard> heard_;  // by follower: the last heartbeat that it answered
-    std::map<LeaderEpoch, MonoTime> promised_until_;
+    std::map<LeaderEpoch, std::map<std::size_t, MonoTime>> promised_until_;  // by follower
     LeaderEpoch released_;
     std::map<std::tuple<LeaderEpoch, MonoTime, GroupId>, std::uint64_t>
         sent_;  // by the end of a lease
@@ -128,17 +137,20 @@ class ElectionSound : public Checker {
             voters_[view.broker].life = view.life;
             if (!view.is_leader) continue;
             judge(
-                elections_[{view.leader_epoch, view.broker}].has_follower,
+                elections_[{view.leader_epoch, view.broker}].followers.size() >= voters_.size() / 2,
                 "a leader takes office only when a majority is installed", [&] {
-                    return Seen{fmt::format("broker{} serves in leader_epoch {} without a follower",
-                                            view.broker + 1, view.leader_epoch.value)};
+                    return Seen{
+                        fmt::format("broker{} serves in leader_epoch {} with too few followers",
+                                    view.broker + 1, view.leader_epoch.value)};
                 });
         }
     }
     void on_disk_replaced(std::size_t broker) override {
         voters_[broker] = {};
-        for (auto& [whose, election] : elections_)
+        for (auto& [whose, election] : elections_) {
             election.wiped_since.insert(broker);
+            election.bound_voters.erase(broker);
+        }
     }
 
   private:
@@ -151,9 +163,10 @@ class ElectionSound : public Checker {
         std::map<PartitionKey, Sequence> confirmed;     // since then
     };
     struct Election {
-        std::size_t vote_count = 0;  // without blank ones
+        std::set<std::size_t> bound_voters;  // that are not blank, and still know of their votes
+        std::size_t vote_count = 0;          // the most of them at one moment
         std::set<std::size_t> wiped_since;
-        bool has_follower = false;
+        std::set<std::size_t> followers;
     };
 
     void on_prepare(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
@@ -170,7 +183,11 @@ class ElectionSound : public Checker {
     }
     void judge_once(std::size_t voter, LeaderEpoch leader_epoch, std::size_t candidate) {
         const auto vote = voters_[voter].candidates.try_emplace(leader_epoch, candidate);
-        if (vote.second) ++elections_[{leader_epoch, candidate}].vote_count;
+        if (vote.second) {
+            Election& election = elections_[{leader_epoch, candidate}];
+            election.bound_voters.insert(voter);
+            election.vote_count = std::max(election.vote_count, election.bound_voters.size());
+        }
         const std::size_t first = vote.first->second;
         judge(first == candidate, "a leader_epoch is promised to one candidate", [&] {
             return Seen{fmt::format("broker{} promises {} to broker{} and to broker{}", voter + 1,
@@ -193,7 +210,7 @@ class ElectionSound : public Checker {
     void on_installed(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         const std::size_t follower = frame.from;
         Election& election = elections_[{leader_epoch, frame.to}];
-        election.has_follower = true;
+        election.followers.insert(follower);
         MORTAR_SOMETIMES(had_wiped_candidate(leader_epoch, frame.to),
                          "checker: an epoch had another candidate, whose disk was wiped");
         judge(!election.wiped_since.contains(follower),

@@ -117,13 +117,25 @@ Result<BrokerNode*> DrillCluster::await_leader(Duration within) {
     return found;
 }
 
+std::vector<BrokerNode*> DrillCluster::others_of(const BrokerNode& broker) const {
+    std::vector<BrokerNode*> others;
+    for (std::size_t step = 1; step < brokers_.size(); ++step) {
+        BrokerNode* other = brokers_[(broker.index() + step) % brokers_.size()].get();
+        if (other != lost_) others.push_back(other);
+    }
+    return others;
+}
+
 BrokerNode& DrillCluster::draw_other(const BrokerNode& broker) {
-    return *brokers_.at((broker.index() + 1 + rng_.below(2)) % brokers_.size());
+    const std::vector<BrokerNode*> others = others_of(broker);
+    return *others.at(rng_.below(others.size()));
 }
 
 BrokerNode& DrillCluster::third(const BrokerNode& one, const BrokerNode& other) const {
     MORTAR_ASSERT(&one != &other);
-    return *brokers_.at(3 - one.index() - other.index());
+    std::vector<BrokerNode*> others = others_of(one);
+    std::erase(others, &other);
+    return *others.at(0);
 }
 
 Result<BrokerNode*> DrillCluster::await_healthy() {

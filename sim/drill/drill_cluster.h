@@ -50,7 +50,7 @@ class DrillCluster {
     std::vector<PathFaultId> break_link(BrokerNode& one, BrokerNode& other,
                                         const PathFault& fault = {.is_blocked = true,
                                                                   .latency = {}});
-    // Blocks the links to both of its peers.
+    // Blocks the links to all of its peers.
     std::vector<PathFaultId> isolate(BrokerNode& broker);
     void heal(const std::vector<PathFaultId>& faults);
     void reset_connections(BrokerNode& broker);
@@ -64,6 +64,9 @@ class DrillCluster {
     // Null while nobody holds a lease.
     BrokerNode* leader() const;
     Result<BrokerNode*> await_leader(Duration within);
+    // The next three functions leave this broker out from now on.
+    void write_off(const BrokerNode& broker) { lost_ = &broker; }
+    std::vector<BrokerNode*> others_of(const BrokerNode& broker) const;
     BrokerNode& draw_other(const BrokerNode& broker);
     BrokerNode& third(const BrokerNode& one, const BrokerNode& other) const;
     // Every broker says so, and no follower lags. Returns the leader.
@@ -103,6 +106,7 @@ class DrillCluster {
     std::unique_ptr<client::Consumer> consumer_;
     std::uint64_t value_count_ = 0;
     std::uint64_t check_count_ = 0;
+    const BrokerNode* lost_ = nullptr;
 };
 
 // Whether a power loss would leave this record on the broker's disk.

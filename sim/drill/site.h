@@ -1,4 +1,4 @@
-// Site: three more brokers in a world of their own, for procedures that some of the run's checkers would take for faults.
+// Site: as many brokers again in a world of their own, for procedures that some of the run's checkers would take for faults.
 #pragma once
 
 #include <map>

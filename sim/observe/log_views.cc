@@ -136,7 +136,7 @@ void LogViews::show(const BrokerNode& broker, const Image& image) {
     }
 }
 
-// A record is committed, and its PUB answered, once both followers have it: the leader's own disk may be the last one. That can
+// A record is committed, and its PUB answered, once a majority of the nodes has it: the leader's own disk may be the last one. That can
 // only be one of its own term: what is older it has synced before it took office, and at the same place one that is not
 // installed yet may have what a deposed leader left there. A copy that has rotted shows nothing.
 std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, PartitionKey key,
@@ -144,24 +144,30 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
     const ReplicaView view = broker.replica_view();
     if (!view.is_leader) return {};
     std::vector<const Records*> others;
+    std::size_t needed_count = brokers_.size() / 2 + 1;
     for (const auto& other : brokers_) {
-        if (other.get() == &broker || is_rotten(*other, key)) continue;
-        others.push_back(&durable_copy(*other, key).log.records());
-        if (find_covering(*others.back(), last_sequence + 1) == nullptr) return {};
-    }
-    if (others.empty()) return {};
-    std::vector<SeenRecord> held_by_all;
-    for (std::uint64_t next = last_sequence + 1;; next = held_by_all.back().sequence + 1) {
-        for (const Records* other : others) {
-            const SeenRecord* held = find_covering(*other, next);
-            const bool is_of_the_term =
-                held != nullptr && held->leader_epoch == view.leader_epoch.value;
-            MORTAR_SOMETIMES(held != nullptr && !is_of_the_term,
-                             "observer: a follower holds a stale record beyond the leader's end");
-            if (!is_of_the_term) return held_by_all;
+        if (other.get() == &broker) continue;
+        if (!is_rotten(*other, key)) {
+            others.push_back(&durable_copy(*other, key).log.records());
+        } else if (needed_count > 1) {
+            --needed_count;
         }
+    }
+    std::vector<SeenRecord> committed;
+    for (std::uint64_t next = last_sequence + 1;; next = committed.back().sequence + 1) {
+        std::vector<const SeenRecord*> copies;
+        for (const Records* other : others) {
+            if (const SeenRecord* held = find_covering(*other, next)) copies.push_back(held);
+        }
+        if (copies.size() < needed_count) return committed;
+        const std::size_t stale_count = std::erase_if(copies, [&view](const SeenRecord* held) {
+            return held->leader_epoch != view.leader_epoch.value;
+        });
+        MORTAR_SOMETIMES(stale_count > 0,
+                         "observer: a follower holds a stale record beyond the leader's end");
+        if (copies.size() < needed_count) return committed;
         MORTAR_SOMETIMES(others.size() == 1, "observer: only one intact follower shows a record");
-        held_by_all.push_back(*find_covering(*others.front(), next));
+        committed.push_back(*copies.front());
     }
 }
 

@@ -49,6 +49,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     fail_to_sync_the_rename_of_a_repair,
     hand_over_while_a_backup_is_idle,
     let_the_old_leader_decide_a_split_vote,
+    lose_a_voter_before_the_last_vote,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 
@@ -56,7 +57,9 @@ static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 
 Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene) {
     const auto script = REGRESSION_SCRIPTS.at(number - 1);
-    const std::size_t node_count = script == fail_to_open_a_consumed_log ? 1 : 3;
+    const std::size_t node_count = script == fail_to_open_a_consumed_log         ? 1
+                                   : script == lose_a_voter_before_the_last_vote ? 5
+                                                                                 : 3;
     if (scene.cluster.brokers().size() != node_count)
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           "it needs --nodes " + std::to_string(node_count));

@@ -55,5 +55,6 @@ Result<void> fill_a_disk_before_a_journal_round(Site& site);
 
 Result<void> hand_over_while_a_backup_is_idle(Site& site);
 Result<void> let_the_old_leader_decide_a_split_vote(Site& site);
+Result<void> lose_a_voter_before_the_last_vote(Site& site);
 
 }  // namespace mortar::sim

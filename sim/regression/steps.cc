@@ -14,8 +14,8 @@ Result<StartedCluster> start_for_script(Site& site,
     MORTAR_TRY(site.publish(SCRIPT_TOPIC));
     const PartitionKey log = MORTAR_TRY(site.publish(SCRIPT_TOPIC)).log;
     BrokerNode* leader = MORTAR_TRY(cluster.await_healthy());
-    return StartedCluster{leader, &cluster.draw_other(*leader), log,
-                          partition_folder(log.topic_id.value, 0)};
+    BrokerNode* follower = cluster.brokers().size() > 1 ? &cluster.draw_other(*leader) : nullptr;
+    return StartedCluster{leader, follower, log, partition_folder(log.topic_id.value, 0)};
 }
 
 void with_default_sizes(BrokerOptions& options) {

@@ -77,11 +77,15 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                    ? state.params[name]
                    : 0;
     };
-    const auto drill = static_cast<Drill>(wanted("drill"));
+    // These scripts are written for three brokers.
+    const auto wanted_of_three = [&](const std::string& name) -> std::uint64_t {
+        return state.brokers.size() == 3 ? wanted(name) : 0;
+    };
+    const auto drill = static_cast<Drill>(wanted_of_three("drill"));
     const std::uint64_t availability = wanted("availability");
-    const std::uint64_t test = wanted("acceptance");
-    const std::uint64_t saturation = wanted("saturation");
-    const std::uint64_t kafka_model = wanted("kafka_model");
+    const std::uint64_t test = wanted_of_three("acceptance");
+    const std::uint64_t saturation = wanted_of_three("saturation");
+    const std::uint64_t kafka_model = wanted_of_three("kafka_model");
     const std::uint64_t script = state.params["regression"];
     if (drill == Drill::NONE && availability == 0 && test == 0 && script == 0 && saturation == 0 &&
         kafka_model == 0)

@@ -29,6 +29,8 @@ constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
 constexpr double UNDER_FAULTS_PERCENT_MIN = 2;
 // A single broker gives these nothing to judge.
 constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 79, 85};
+// These judge scripts that are written for three brokers.
+constexpr int NEVER_ON_FIVE_NODES[] = {61, 62, 63, 76, 85};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
 
 bool is_digit(char c) {
@@ -39,6 +41,12 @@ bool is_digit(char c) {
 bool draws_nodes(const RunOptions& run) {
     const auto wide = run.pins.find("wide");
     return wide != run.pins.end() && wide->second != 0 && !run.pins.contains("nodes");
+}
+
+// The list of rare events says nothing about what five brokers reach.
+bool has_five_nodes(const RunOptions& run) {
+    const auto pin = run.pins.find("nodes");
+    return pin != run.pins.end() && pin->second == 5;
 }
 
 // The order that handlers see is checked only with the current client.
@@ -183,8 +191,10 @@ std::vector<std::string> Tally::too_gentle() const {
             reasons.push_back(fmt::format("{} fires in {:.0f} % of the seeds", name, share));
     }
     for (const int checker : expected_checkers(run_, seed_count(), has_clusters())) {
-        const bool is_off = (checker == 16 && !checks_determinism_) ||
-                            (checker == 26 && has_only_released_clients(run_));
+        const bool is_off =
+            (checker == 16 && !checks_determinism_) ||
+            (checker == 26 && has_only_released_clients(run_)) ||
+            (has_five_nodes(run_) && std::ranges::count(NEVER_ON_FIVE_NODES, checker) > 0);
         const auto judged = checks_.find(checker);
         if (!is_off && (judged == checks_.end() || judged->second == 0))
             reasons.push_back(fmt::format("{} judged nothing", checker_label(checker)));
@@ -192,7 +202,7 @@ std::vector<std::string> Tally::too_gentle() const {
     if (seed_count() < FREQUENT_EVENT_SEEDS || !is_default_scenario(run_) || has_single_brokers())
         return reasons;
     for (const RareEvent& event : rare_events()) {
-        if (event.is_frequent && !rare_.contains(event.name))
+        if (event.is_frequent && !has_five_nodes(run_) && !rare_.contains(event.name))
             reasons.push_back(fmt::format("never seen: {}", event.name));
     }
     for (const std::string_view event : EVENTS_UNDER_FAULTS) {
@@ -207,7 +217,7 @@ std::vector<std::string> Tally::too_gentle() const {
 
 // Of a wide sweep's seeds only some have one broker: too few to expect what these show.
 bool Tally::expects(const RareEvent& event) const {
-    if (run_.scenario != nullptr) return false;
+    if (run_.scenario != nullptr || has_five_nodes(run_)) return false;
     if (event.name == std::string_view(MIXED_CLUSTER)) {
         const std::vector<std::string> families = expected_families();
         return has_clusters() &&

@@ -11,13 +11,17 @@ namespace {
 class Availability : public ::testing::Test {
   protected:
     Availability() {
-        for (std::size_t i = 0; i < 3; ++i)
-            brokers_.push_back(std::make_unique<BrokerNode>(world_.add_node(broker_name(i, 3)), i,
-                                                            params_, nullptr));
         traffic_.emplace_back(Traffic::Plan{"events"}, PartitionKey{TopicId(1), PartitionIndex(0)},
                               world_.now());
     }
 
+    AvailabilityChecker::Brokers add_brokers() {
+        AvailabilityChecker::Brokers brokers;
+        for (std::size_t i = 0; i < 3; ++i)
+            brokers.push_back(std::make_unique<BrokerNode>(world_.add_node(broker_name(i, 3)), i,
+                                                           params_, nullptr));
+        return brokers;
+    }
     SimNode& node(std::size_t index) { return brokers_[index]->node(); }
     Traffic& traffic() { return traffic_.front(); }
     void break_path(std::size_t from, std::size_t to, bool is_blocked, std::int64_t bytes_per_ms) {
@@ -47,7 +51,7 @@ class Availability : public ::testing::Test {
     HeapStackPool stacks_;
     SimWorld world_{1, stacks_};
     Params params_{1, {}};
-    AvailabilityChecker::Brokers brokers_;
+    AvailabilityChecker::Brokers brokers_ = add_brokers();
     std::deque<Traffic> traffic_;
     AvailabilityChecker checker_{world_, brokers_, traffic_};
 };

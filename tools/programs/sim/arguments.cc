@@ -247,7 +247,8 @@ cmdline::App* Parser::add_command(Command command, const std::string& name,
 }
 
 void Parser::add_nodes(cmdline::App& to) {
-    to.add_option("--nodes", nodes_, "brokers in a run: 3 (the default) or 1")->one_of({1, 3});
+    to.add_option("--nodes", nodes_, "brokers in a run: 3 (the default), 1 or 5")
+        ->one_of({1, 3, 5});
 }
 
 void Parser::add_files(cmdline::App& to) {

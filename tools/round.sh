@@ -1,7 +1,7 @@
 # round: what quickstart, killround and tests share: one broker or a cluster on free ports, lines published while it is hit, and
 # the proof that every acknowledged line came back in order, once and intact. Sourced, not run. The caller sets:
 #   bin    folder of the programs       work   an empty folder for everything that a run leaves
-#   nodes  1 (default) or 3
+#   nodes  1 (default), 3 or 5
 # Sets: addr, admin (of one broker), broker_pid (of one broker).
 
 export LC_ALL=C
@@ -62,9 +62,9 @@ up_cluster() {
     local base
     for _ in $(seq 20); do
         base=$(free_port)
-        addr=127.0.0.1:$base,127.0.0.1:$((base + 10)),127.0.0.1:$((base + 20))
+        addr=$(seq -s, -f '127.0.0.1:%.0f' "$base" 10 $((base + 10 * (nodes - 1))))
         admin=127.0.0.1:$((base + 2))
-        cluster --base-port "$base" up >"$work/up" 2>&1 && return
+        cluster --nodes "$nodes" --base-port "$base" up >"$work/up" 2>&1 && return
         grep -qsi "in.use" "$work/up" "$work"/cluster/node?/log || break
         [ ! -f "$work/cluster/cluster" ] || cluster down --purge >/dev/null
     done

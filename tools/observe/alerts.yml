@@ -9,7 +9,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer. With two nodes of three everything goes on; the next one must not fail."
+          summary: "{{ $labels.instance }} does not answer. The cluster serves for as long as a majority of its nodes runs."
 
       # Nobody is left to say that there is no leader.
       - alert: MortarmqAllDown
@@ -59,7 +59,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A follower of {{ $labels.job }} is away or behind. What is acknowledged is on two nodes, and not on three."
+          summary: "A follower of {{ $labels.job }} is away or behind. What is acknowledged is on a majority of the nodes, but not on all."
 
       - alert: MortarmqLagGrowing
         expr: mortarmq_group_lag > 1000 and delta(mortarmq_group_lag[10m]) > 0

@@ -45,7 +45,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: mortarmq, instance: n1}
             exp_annotations:
-              summary: "n1 does not answer. With two nodes of three everything goes on; the next one must not fail."
+              summary: "n1 does not answer. The cluster serves for as long as a majority of its nodes runs."
       - {eval_time: 4m, alertname: MortarmqLeaderMissing, exp_alerts: []}
       - {eval_time: 4m, alertname: MortarmqReadOnly, exp_alerts: []}
       - eval_time: 9m
@@ -53,7 +53,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: mortarmq}
             exp_annotations:
-              summary: "A follower of mortarmq is away or behind. What is acknowledged is on two nodes, and not on three."
+              summary: "A follower of mortarmq is away or behind. What is acknowledged is on a majority of the nodes, but not on all."
 
   - name: two nodes of three are gone
     interval: 30s

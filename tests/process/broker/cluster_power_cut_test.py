@@ -45,8 +45,15 @@ def feed(producer, burst_max, pause):
             time.sleep(pause)
 
 
-def publish_until_cut(cluster, volumes, load):
-    """Returns the acknowledged values by partition and sequence."""
+def cut_nodes(nodes, volumes):
+    with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
+        list(pool.map(cut_power, (volumes[node.number - 1].path for node in nodes)))
+    for node in nodes:
+        node.kill()
+
+
+def publish_through(cluster, load, strike):
+    """Calls strike with the log of acknowledgements while a producer runs. Returns the acknowledged values by partition and sequence."""
     partition_count, burst_max, pause = load
     cluster.cli("topics", "create", "t", "--partitions", partition_count)
     acks = cluster.root / "acks"
@@ -57,9 +64,7 @@ def publish_until_cut(cluster, volumes, load):
         feeder.start()
         try:
             wait_until(lambda: acks.stat().st_size >= least_ack_bytes, "acknowledgements")
-            with concurrent.futures.ThreadPoolExecutor(len(volumes)) as pool:
-                list(pool.map(cut_power, (volume.path for volume in volumes)))
-            cluster.kill()
+            strike(acks)
         finally:
             producer.kill()
             feeder.join()
@@ -87,7 +92,7 @@ def elects(nodes):
 
 def survive_cut(cluster, volumes, load):
     """Returns whether a node found a torn write, and whether the operator's command was needed."""
-    acknowledged = publish_until_cut(cluster, volumes, load)
+    acknowledged = publish_through(cluster, load, lambda _: cut_nodes(cluster.nodes, volumes))
     for volume in volumes:
         volume.unmount()
         volume.mount()
@@ -110,9 +115,13 @@ def survive_cut(cluster, volumes, load):
     return bool(torn), is_forced
 
 
-def run(programs, root, file_system, cut_count):
+@contextlib.contextmanager
+def cluster_on_volumes(programs, root, file_system, node_count):
+    """Yields the running cluster and its volumes, and prints its logs after a failed assertion."""
     with contextlib.ExitStack() as stack:
-        cluster = LocalCluster(programs, root / "cluster", **reused_journal.SETTINGS)
+        # The smallest memory bound gives the smallest journal files. Five nodes need more than three.
+        settings = reused_journal.SETTINGS | ({"memory_max_bytes": 576 << 20} if node_count == 5 else {})
+        cluster = LocalCluster(programs, root / "cluster", node_count, **settings)
         volumes = [LoopVolume(root / f"volume{node.number}", file_system) for node in cluster.nodes]
         for node, volume in zip(cluster.nodes, volumes, strict=True):
             try:
@@ -123,14 +132,19 @@ def run(programs, root, file_system, cut_count):
             node.data = volume.path / "data"
             node.config.write_text(json.dumps(json.loads(node.config.read_text()) | {"data_dir": str(node.data)}))
         stack.enter_context(cluster).start()
+        try:
+            yield cluster, volumes
+        except AssertionError:
+            for node in cluster.nodes:
+                print(f"node {node.number}:", *node.log.read_text().splitlines()[-40:], sep="\n  ")
+            raise
+
+
+def run(programs, root, file_system, cut_count):
+    with cluster_on_volumes(programs, root, file_system, 3) as (cluster, volumes):
         torn_count = forced_count = 0
         for number in range(cut_count):
-            try:
-                is_torn, is_forced = survive_cut(cluster, volumes, LOADS[number % len(LOADS)])
-            except AssertionError:
-                for node in cluster.nodes:
-                    print(f"node {node.number}:", *node.log.read_text().splitlines()[-40:], sep="\n  ")
-                raise
+            is_torn, is_forced = survive_cut(cluster, volumes, LOADS[number % len(LOADS)])
             torn_count += is_torn
             forced_count += is_forced
             print(f"cut {number + 1}: two nodes serve every acknowledged message; torn: {is_torn}, forced: {is_forced}", flush=True)
@@ -138,11 +152,15 @@ def run(programs, root, file_system, cut_count):
     assert forced_count * 10 <= cut_count
 
 
-if __name__ == "__main__":
+def main(run_cuts, usage, cut_count):
     if len(sys.argv) not in (3, 4) or sys.argv[2] not in ("ext4", "xfs"):
-        sys.exit(__doc__)
+        sys.exit(usage)
     if os.geteuid() != 0:
         sys.exit(SKIPPED)
     use_own_mounts()
     with tempfile.TemporaryDirectory() as directory:
-        run(sys.argv[1], pathlib.Path(directory), sys.argv[2], int(sys.argv[3]) if len(sys.argv) == 4 else 50)
+        run_cuts(sys.argv[1], pathlib.Path(directory), sys.argv[2], int(sys.argv[3]) if len(sys.argv) == 4 else cut_count)
+
+
+if __name__ == "__main__":
+    main(run, __doc__, 50)

@@ -215,7 +215,7 @@ class Intact(Case):
         self.cluster.kill()
         restored = self.restore(count=3)
         self.assertIn("topic orders, partition 0: this node cannot prove that sequences 21 to 21 were committed", self.said)
-        self.assertIn("lacks whatever the other two acknowledged", self.said)
+        self.assertIn("lacks whatever the others acknowledged", self.said)
         self.assertEqual(restored.cli("consume", "orders", token=token), lines_of(values))
         self.assertEqual(restored.cli("consume", "orders", "--group", "billing", "--count", 16), lines_of(values[5:]))
 

@@ -1,4 +1,4 @@
-"""One or three real brokers on free local ports, with a token file."""
+"""Real brokers on free local ports, with a token file."""
 
 import contextlib
 import hashlib

@@ -84,7 +84,7 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
         "  mortarmq restore nightly.mmb --config /etc/mortarmq/broker.json  on each node\n"
         "\nNeeds no broker, and a data directory without a broker's data. For a cluster, restore "
         "the same archive "
-        "on all\nthree nodes before you start them. MORTARMQ_ variables apply as they do for "
+        "on all\nnodes before you start them. MORTARMQ_ variables apply as they do for "
         "mortarmqd.\n" +
             columns);
 }

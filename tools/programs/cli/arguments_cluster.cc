@@ -85,11 +85,12 @@ void add_cluster_file_options(cmdline::App& command, ClusterFiles& arguments,
 
 void add_cluster_init(cmdline::App& cluster, Invocation& invocation) {
     cmdline::App& command = *cluster.add_subcommand(
-        "init", "write the configuration, keys and certificates of a three-node cluster");
+        "init", "write the configuration, keys and certificates of a cluster");
     ClusterFiles& arguments = bind_local_command(command, invocation, cluster_init);
     command
-        .add_option("HOST", arguments.hosts,
-                    "three names or IP addresses, each with an optional :PORT for clients (7188)")
+        .add_option(
+            "HOST", arguments.hosts,
+            "three or five names or IP addresses, each with an optional :PORT for clients (7188)")
         ->delimiter(',')
         ->required();
     add_cluster_file_options(command, arguments, "directory to create; it must not exist");
@@ -101,7 +102,7 @@ void add_cluster_init(cmdline::App& cluster, Invocation& invocation) {
         "  mortarmq cluster init 10.0.0.1 10.0.0.2 10.0.0.3 --dir production\n"
         "  mortarmq cluster init mq1 mq2 mq3 --kafka\n"
         "  mortarmq cluster init localhost:7188 localhost:7198 localhost:7208\n"
-        "\nNeeds no broker. Writes node1, node2 and node3 for the hosts, client with the CA "
+        "\nNeeds no broker. Writes node1, node2 and so on for the hosts, client with the CA "
         "certificate and a token,\nand ca with the CA key, and prints the next steps. A node also "
         "uses the two ports after its client port.\nWrite an IPv6 address with a port in "
         "brackets.\n"
@@ -116,7 +117,7 @@ void add_cluster_renew(cmdline::App& cluster, Invocation& invocation) {
     set_examples(command,
                  "  mortarmq cluster renew\n"
                  "  mortarmq cluster renew --dir production --days 90\n"
-                 "\nNeeds no broker. Replaces node.pem in the three node directories, also if it "
+                 "\nNeeds no broker. Replaces node.pem in all node directories, also if it "
                  "has expired. Keys and names\nstay the same, and clients need no change. Copy "
                  "each file to its node and reload the node.\n"
                  "\nColumns: node_id, certificate, expires.\n");

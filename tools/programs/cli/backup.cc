@@ -225,7 +225,9 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
         return refuse("cannot become the owner of " + config->data_dir);
     std::error_code ignored;
     print_stderr("restoring node {} of {} into {}\n", config->node_id.value,
-                 config->peers.size() > 1 ? "a cluster of three" : "a single-node broker",
+                 config->peers.size() == 5   ? "a cluster of five"
+                 : config->peers.size() == 3 ? "a cluster of three"
+                                             : "a single-node broker",
                  displayable((std::filesystem::current_path(ignored) / config->data_dir)
                                  .lexically_normal()
                                  .string()));
@@ -251,7 +253,7 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
                   "ones; reset every position that an application has saved elsewhere");
     }
     if (exit_code == EXIT_DONE && config->peers.size() > 1)
-        print_stderr("restore the same archive on the other two nodes, then start all three\n");
+        print_stderr("restore the same archive on the other nodes, then start them all\n");
     return exit_code;
 }
 

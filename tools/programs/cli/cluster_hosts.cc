@@ -10,6 +10,8 @@
 #include <string_view>
 #include <utility>
 
+#include "core/node/config.h"
+
 namespace mortar::cli {
 namespace {
 
@@ -141,9 +143,8 @@ std::string ClusterHost::listen_address(NodePort port) const {
 
 Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments,
                                                      NodePort last_port) {
-    if (arguments.size() != CLUSTER_NODE_COUNT) {
-        return bad_host(fmt::format("a cluster needs exactly {} hosts, not {}", CLUSTER_NODE_COUNT,
-                                    arguments.size()));
+    if (arguments.size() < CLUSTER_NODE_COUNT_MIN || !is_cluster_size(arguments.size())) {
+        return bad_host(fmt::format("a cluster needs 3 or 5 hosts, not {}", arguments.size()));
     }
     std::vector<ClusterHost> hosts;
     for (const std::string& argument : arguments) {

@@ -10,7 +10,7 @@
 
 namespace mortar::cli {
 
-inline constexpr std::size_t CLUSTER_NODE_COUNT = 3;
+inline constexpr std::size_t CLUSTER_NODE_COUNT_MIN = 3;
 
 // Offsets from the client port. tools/cluster uses the same ones, and 3 for WebSocket clients.
 enum class NodePort : std::uint8_t { CLIENT = 0, PEER = 1, ADMIN = 2, KAFKA = 4 };
@@ -26,7 +26,7 @@ struct ClusterHost {
     std::string listen_address(NodePort port) const;
 };
 
-// Exactly CLUSTER_NODE_COUNT hosts that can reach each other and whose ports, from CLIENT to last_port, do not overlap.
+// Three or five hosts that can reach each other and whose ports, from CLIENT to last_port, do not overlap.
 Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments,
                                                      NodePort last_port);
 

@@ -7,9 +7,11 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
+#include <set>
 
 #include "core/base/hash.h"
 #include "core/base/shell_word.h"
+#include "core/node/config.h"
 #include "io-real/os_error.h"
 #include "io-real/tls/certificates.h"
 #include "tools/programs/cli/cluster_hosts.h"
@@ -183,6 +185,16 @@ Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
     return rows;
 }
 
+// Up to the last one that exists, so that a missing one before it is reported.
+std::size_t count_node_directories(const std::filesystem::path& root) {
+    std::error_code ignored;
+    std::size_t count = NODE_COUNT_MAX;
+    while (count > CLUSTER_NODE_COUNT_MIN &&
+           !std::filesystem::exists(root / node_directory(count - 1), ignored))
+        --count;
+    return count;
+}
+
 Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
     const std::filesystem::path root = arguments.directory;
     tls::Credentials authority;
@@ -191,7 +203,8 @@ Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
         MORTAR_TRY(read_text_file(root / AUTHORITY_CERTIFICATE_PATH, PEM_FILE_BYTES_MAX));
     std::vector<FileToWrite> files;
     nlohmann::ordered_json rows = nlohmann::ordered_json::array();
-    for (std::size_t i = 0; i < CLUSTER_NODE_COUNT; ++i) {
+    const std::size_t node_count = count_node_directories(root);
+    for (std::size_t i = 0; i < node_count; ++i) {
         const std::filesystem::path file = node_directory(i) / "node.pem";
         const std::string path = root / file;
         const std::string old_pem = MORTAR_TRY(read_text_file(path, PEM_FILE_BYTES_MAX));
@@ -222,9 +235,10 @@ std::string shell_path(const std::filesystem::path& path) {
 
 void print_start_steps(const std::filesystem::path& root, const ClusterHosts& hosts) {
     // The package runs one node on a machine.
-    const bool shares_hosts = hosts[0].is_loopback || hosts[0].host == hosts[1].host ||
-                              hosts[0].host == hosts[2].host || hosts[1].host == hosts[2].host;
-    if (shares_hosts) {
+    std::set<std::string> names;
+    for (const ClusterHost& each : hosts)
+        names.insert(each.host);
+    if (hosts[0].is_loopback || names.size() < hosts.size()) {
         print_stderr("\nStart each node in its directory, on its host:\n");
         for (std::size_t i = 0; i < hosts.size(); ++i) {
             print_stderr("  (cd {} && exec mortarmqd --config broker.json) &\n",
@@ -240,7 +254,8 @@ void print_start_steps(const std::filesystem::path& root, const ClusterHosts& ho
     print_stderr(
         "\nOn each host, as root:\n"
         "  apt-get install ./mortarmq_*.deb\n"
-        "  mortarmq-setup-node ~/node[123]\n");
+        "  mortarmq-setup-node ~/node[{}]\n",
+        hosts.size() == 3 ? "123" : "1-5");
 }
 
 void print_kafka_step(const std::filesystem::path& root, const ClusterHosts& hosts) {
@@ -257,7 +272,7 @@ void print_next_steps(const ClusterFiles& arguments, const ClusterHosts& hosts) 
     const std::filesystem::path root = arguments.directory;
     print_start_steps(root, hosts);
     print_stderr(
-        "\nWhen all three nodes run, connect:\n"
+        "\nWhen all nodes run, connect:\n"
         "  mortarmq --addr {} --ca-file {} --token-file {} topics list\n",
         shell_word(joined_addresses(hosts, NodePort::CLIENT)), shell_path(root / "client/ca.pem"),
         shell_path(root / "client/token"));

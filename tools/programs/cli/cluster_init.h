@@ -1,4 +1,4 @@
-// `cluster init` and `cluster renew`: create the configuration and the secrets of a three-node TLS cluster, and renew its certificates.
+// `cluster init` and `cluster renew`: create the configuration and the secrets of a TLS cluster, and renew its certificates.
 // Neither needs a broker. docs/cli.md describes the directory that they share.
 #pragma once
 

@@ -117,8 +117,8 @@ void ConnectionNotes::tell_wait() {
     if (tell_refused_certificate()) return;
     if (mentions_lost_leader(link_.tried()) && !std::exchange(is_election_told_, true)) {
         complain(
-            "no leader is reachable; waiting for the cluster to elect one, which takes two "
-            "of its three nodes");
+            "no leader is reachable; waiting for the cluster to elect one, which takes a "
+            "majority of its nodes");
     } else if (!is_told_) {
         complain(fmt::format("waiting for {} ({}) ..", session_.options.clients.text(),
                              last_reason(link_)));

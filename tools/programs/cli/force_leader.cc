@@ -75,7 +75,8 @@ void print_possible_loss(const Promise& state) {
         "Whatever only a missing or blank node has is lost, even if it was acknowledged: messages, "
         "the positions\nof groups, and changes of topics, tokens and users. That is at most what "
         "this node lacks:\n"
-        "- anything that the other two stored while it was down or behind, or after its directory "
+        "- anything that the other nodes stored while it was down or behind, or after its "
+        "directory "
         "was copied\n",
         state.node_id.value);
     for (const LogMark& mark : state.marks)
@@ -114,11 +115,12 @@ int force_leader(const GlobalOptions& options, const ForceLeader& arguments) {
     (*real)->shutdown();
     if (!state.ok()) return refuse(config->data_dir + ": " + state.error().detail);
     print_possible_loss(*state);
-    print_stderr("{}\n", arguments.accepts_loss
-                             ? "Now start the other remaining nodes, and then this one. It needs "
-                               "one other node, which may have an empty directory."
-                             : "Nothing was changed. To go on, stop this node and repeat the "
-                               "command with --accept-data-loss.");
+    print_stderr("{}\n",
+                 arguments.accepts_loss
+                     ? "Now start the other remaining nodes, and then this one. It needs "
+                       "a majority of the nodes to run, but the others may have empty directories."
+                     : "Nothing was changed. To go on, stop this node and repeat the "
+                       "command with --accept-data-loss.");
     print_table(options, {"result", "node", "installed_epoch", "marks"},
                 {{"result", arguments.accepts_loss ? "forced" : "assessed"},
                  {"node", state->node_id.value},

@@ -68,7 +68,7 @@ Result<void> DataDirectory::load(Fiber& fiber) {
                           "no topics");
     if (is_cluster_member_)
         findings_.notes.emplace_back(
-            "a node of a cluster lacks whatever the other two acknowledged without it, and its "
+            "a node of a cluster lacks whatever the others acknowledged without it, and its "
             "last records may never have been acknowledged");
     if (!catalog().features().journal) report_missing_logs(evidence.logs);
     return read_kafka_evidence(fiber);

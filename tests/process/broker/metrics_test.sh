@@ -108,8 +108,9 @@ prometheus --config.file="$work/prometheus.yml" --storage.tsdb.path="$work/tsdb"
     >"$work/prometheus.log" 2>&1 &
 prometheus_pid=$!
 # query EXPRESSION: waits until it has a result; messages come and go meanwhile, so that there are latencies and rates.
+# A rate over a subquery needs two of its steps, which can take 30 s.
 query() {
-    local end=$((SECONDS + 30))
+    local end=$((SECONDS + 60))
     while [ $SECONDS -lt $end ]; do
         promtool query instant "http://$web" "$1" >"$work/out" 2>/dev/null && grep -q "=>" "$work/out" && return
         mq produce traffic <<<"one more" 2>/dev/null && mq consume traffic --group g --count 1 --timeout 10 >/dev/null

@@ -59,12 +59,12 @@ cluster() { "$round_tools/cluster" --dir "$work/cluster" --bin "$bin" "$@"; }
 
 # Another program can take a port at any moment before a node listens on it. Then the cluster moves to other ports.
 up_cluster() {
-    local base
+    local base size=$((nodes == 5 ? 5 : 3))
     for _ in $(seq 20); do
         base=$(free_port)
-        addr=$(seq -s, -f '127.0.0.1:%.0f' "$base" 10 $((base + 10 * (nodes - 1))))
+        addr=$(seq -s, -f '127.0.0.1:%.0f' "$base" 10 $((base + 10 * (size - 1))))
         admin=127.0.0.1:$((base + 2))
-        cluster --nodes "$nodes" --base-port "$base" up >"$work/up" 2>&1 && return
+        cluster --nodes "$size" --base-port "$base" up >"$work/up" 2>&1 && return
         grep -qsi "in.use" "$work/up" "$work"/cluster/node?/log || break
         [ ! -f "$work/cluster/cluster" ] || cluster down --purge >/dev/null
     done

@@ -43,11 +43,11 @@ class ExampleCase(ConfluentCase):
         consumer.close()
         return [max(each.offset, 0) for each in offsets]
 
-    def wait_for_compaction(self, topic):
-        """Until every partition that has records has lost its first one."""
+    def wait_for_compaction(self, topic, send=lambda: None):
+        """Until every partition that has records has lost its first one. That needs a later batch than the one that replaces it."""
         def is_compacted():
             time.sleep(0.5)
             offsets = self.read_topic(topic, "-X", "isolation.level=read_uncommitted", "-f", "%o\n").split()
             return offsets and "0" not in offsets
 
-        self.wait_until(is_compacted, f"the compaction of {topic}")
+        self.wait_under_load(send, is_compacted, f"the compaction of {topic}")

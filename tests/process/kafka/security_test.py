@@ -129,7 +129,8 @@ class Tls(Case):
         large = bytes(range(256)) * 2000
         self.produce("orders", [{"value": large}], **tls)
         self.assertIn(self.connection_error().code(), (ERROR._TRANSPORT, ERROR._ALL_BROKERS_DOWN))
-        self.assertEqual(self.connection_error(**tls | {"ssl_ca_location": Authority(self.root, "other").file}).code(), ERROR._SSL)
+        foreign = tls | {"ssl_ca_location": Authority(self.root, "other").file}
+        self.assertIn("certificate verify failed", self.connection_error(**foreign).str())
         self.produce("orders", RECORD, **tls)
         self.assertEqual([message.value() for message in self.read("orders", 2, **tls)], [large, b"v"])
 

@@ -124,8 +124,18 @@ class StateCase(KafkaCase):
 
     def add_ids(self, numbers):
         """Returns how many were taken."""
-        bodies = self.repeat(self.template("InitProducerId", 1, transactional_id=JOB_ID), numbers)
-        errors = collections.Counter(body[4:6] for body in bodies)
+        template = self.template("InitProducerId", 1, transactional_id=JOB_ID)
+        pending, errors = list(numbers), collections.Counter()
+
+        # A jump of the clock times out the writes in progress. Clients retry COORDINATOR_LOAD_IN_PROGRESS.
+        def is_answered():
+            in_order = [number for index in range(CONNECTION_COUNT) for number in pending[index::CONNECTION_COUNT]]
+            codes = [body[4:6] for body in self.repeat(template, pending)]
+            pending[:] = [number for number, code in zip(in_order, codes, strict=True) if code == struct.pack(">h", 14)]
+            errors.update(code for code in codes if code != struct.pack(">h", 14))
+            return not pending
+
+        self.wait_until(is_answered, "the transaction coordinator")
         self.assertLessEqual(errors.keys(), {bytes(2), struct.pack(">h", 44)})  # POLICY_VIOLATION
         return errors[bytes(2)]
 

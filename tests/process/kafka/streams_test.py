@@ -60,7 +60,7 @@ class WordCount(ExampleCase):
         job = self.run_example("streams", "WordCount", self.cluster.bootstrap, "state", f"processing.guarantee={guarantee}",
                                "commit.interval.ms=1000", *(f"topic.{name}={value}" for name, value in PROMPT_COMPACTION.items()))
         self.make_progress("counts of a new job")
-        self.wait_for_compaction("word-count-totals-changelog")
+        self.wait_for_compaction("word-count-totals-changelog", self.send)
         return job
 
     def test_streams(self):

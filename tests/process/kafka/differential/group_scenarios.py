@@ -52,6 +52,7 @@ def group_states(s):
     group.commit("unknown, commit", STRANGER, one(topic, offset=1), generation=1)
     group.listed("unknown, list")
     group.join("a asks for an id", a)
+    group.await_state("Empty", 0)  # Kafka responds before the group's first record is committed
     group.describe("pending, describe")
     group.heartbeat("pending, heartbeat", a)
     group.join("a joins", a)

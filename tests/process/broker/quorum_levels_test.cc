@@ -155,9 +155,10 @@ TEST(QuorumLevels, from_three_nodes_to_one_and_back) {
     const SteadyTime asked = now();
     answer = publish(++seq);
     MORTAR_EXPECT_SPEED(now() - asked < Millis(2500));
+    // The last is for a PUB that the leader took before it noticed, and that waits until it steps down.
     const std::set<ErrorCode> may_say = {ErrorCode::READ_ONLY_DEGRADED,
                                          ErrorCode::IN_SYNC_REPLICAS_NOT_ENOUGH,
-                                         ErrorCode::LEASE_EXPIRED};
+                                         ErrorCode::LEASE_EXPIRED, ErrorCode::PRODUCER_EPOCH_STALE};
     EXPECT_TRUE(may_say.count(answer.code) == 1) << name_of(answer.code) << " " << answer.text;
     ASSERT_TRUE(eventually([&] {
         answer = publish(seq);

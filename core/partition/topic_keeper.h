@@ -78,6 +78,8 @@ class TopicKeeper {
     Result<void> wait_done(Fiber& fiber, MutationId through);
     // The same, but READ_ONLY_DEGRADED if the disk still fails after TOPIC_FAILURE_PATIENCE.
     Result<void> wait_unless_failing(Fiber& fiber, MutationId through);
+    // Before a creation, so that clients cannot create and delete topics faster than they are removed.
+    Result<void> wait_for_removals(Fiber& fiber) { return remover_.wait_for_room(fiber); }
     // Every attempt at the oldest change has failed, for TOPIC_RETRY_BACKOFF_MAX or longer.
     bool keeps_failing() const;
 

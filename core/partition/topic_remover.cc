@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "core/fiber/deadline.h"
 #include "core/partition/leftovers.h"
 
 namespace mortar {
@@ -16,6 +17,16 @@ void TopicRemover::add_leftover(TopicId topic_id) {
     start();
 }
 
+Result<void> TopicRemover::wait_for_room(Fiber& fiber) {
+    const MonoTime deadline = deadline_after(env_.clock, REMOVAL_WAIT_MAX);
+    while (retired_.size() > RETIRED_TOPICS_MAX) {
+        Result<void> woken = removed_.wait(fiber, deadline);
+        if (woken.is(ErrorCode::TIMED_OUT)) break;
+        if (!woken.ok()) return woken;
+    }
+    return {};
+}
+
 void TopicRemover::close(Fiber& fiber) {
     is_closing_ = true;
     if (!fibers_.join(fiber).ok()) fibers_.cancel_and_join(fiber);
@@ -28,6 +39,7 @@ void TopicRemover::start() {
             // Retired topics first: a sweep may list the directory of one whose logs are still open.
             if (!retired_.empty()) {
                 remove_retired(fiber, retired_.extract(retired_.begin()).value());
+                removed_.notify_all();
             } else {
                 remove_leftover(fiber, leftovers_.extract(leftovers_.begin()).value());
             }

@@ -1,7 +1,7 @@
 // TopicRemover removes the files of deleted topics in the background, so that no election or creation waits for them.
 // Owns:      its queues, which hold each topic at most once, and a fiber while they are not empty.
 // Errors:    none. Files that cannot be removed are logged and reported to on_files_left.
-// Suspends:  close.
+// Suspends:  wait_for_room and close.
 // Invariant: it is given only topics whose deletion is committed and saved. No restart opens their logs, and no topic gets their id.
 #pragma once
 
@@ -9,11 +9,16 @@
 #include <set>
 #include <utility>
 
+#include "core/fiber/event.h"
 #include "core/fiber/group.h"
 #include "core/meta/metadata_log.h"
 #include "core/partition/partition_table.h"
 
 namespace mortar {
+
+// Each retired topic holds memory until it is removed, so a creation waits for a while if there are more.
+inline constexpr std::size_t RETIRED_TOPICS_MAX = 64;
+inline constexpr Duration REMOVAL_WAIT_MAX = seconds(1);
 
 class TopicRemover {
   public:
@@ -29,6 +34,8 @@ class TopicRemover {
     void add_retired(TopicId topic_id);
     // The directory of a deleted topic.
     void add_leftover(TopicId topic_id);
+    // Until at most RETIRED_TOPICS_MAX are left, or for REMOVAL_WAIT_MAX. It fails only if the caller is cancelled.
+    Result<void> wait_for_room(Fiber& fiber);
     // Finishes the topic under way, unless the caller is cancelled. The next start finds the others as leftovers.
     void close(Fiber& fiber);
 
@@ -44,6 +51,7 @@ class TopicRemover {
     std::set<TopicId> retired_;
     std::set<TopicId> leftovers_;
     bool is_closing_ = false;
+    Event removed_;
     Group fibers_;
 };
 

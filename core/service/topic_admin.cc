@@ -44,6 +44,7 @@ Result<TopicReceipt> TopicAdmin::create(Fiber& fiber, const TopicCreation& creat
         return make_error(ErrorCode::INVALID_TOPIC, RESERVED_NAME_REFUSAL);
     const std::uint16_t count = wanted == 0 ? partition_default_count_ : wanted;
     const ChangedSettings initial = MORTAR_TRY(change_settings({}, creation.settings, count));
+    MORTAR_TRY(keeper_.wait_for_removals(fiber));
     TopicId topic_id;
     bool is_one_step = false;
     const auto make = [&](const Catalog& current) -> Result<MutationBody> {

@@ -69,7 +69,10 @@ Result<void> fail_over_after_many_deletions(Site& site) {
         MORTAR_TRY(delete_many_topics(site, client, slow_down_topic_files));
     cluster.kill(*started.leader);
     BrokerNode& leader = *MORTAR_TRY(cluster.await_leader(seconds(5)));
+    const MonoTime asked_at = cluster.world().now();
     MORTAR_TRY(cluster.create_topic("new", 1, seconds(3)));
+    MORTAR_TRY(cluster.expect(cluster.world().now() - asked_at >= seconds(1),
+                              "a creation is slowed down while many removals wait"));
     MORTAR_TRY(site.publish("new"));
     MORTAR_TRY(cluster.settle_one(SCRIPT_TOPIC));
     MORTAR_TRY(cluster.expect(deleted.have_files_on(leader),

@@ -130,6 +130,23 @@ TEST(Companions, follow_their_source_and_refuse_steps_that_would_lose_messages) 
     EXPECT_TRUE(catalog.topics().empty());
 }
 
+// Clients take the append time of every record from the head of its batch.
+TEST(AppendTimes, that_differ_go_into_separate_batches) {
+    const auto write = [](std::int64_t first_offset, const std::vector<std::int64_t>& times) {
+        ByteVector bytes;
+        BatchWriter writer(bytes, first_offset);
+        for (const std::int64_t unix_ms : times)
+            EXPECT_TRUE(
+                writer.add({.timestamp_unix_ms = unix_ms, .has_append_time = true}, SIZE_MAX));
+        writer.finish();
+        return bytes;
+    };
+    ByteVector separate = write(0, {1000, 1000});
+    const ByteVector second = write(2, {2000});
+    separate.insert(separate.end(), second.begin(), second.end());
+    EXPECT_EQ(write(0, {1000, 1000, 2000}), separate);
+}
+
 TEST(RulesOfRecords, include_their_limits) {
     const RecordRules rules(TopicSettings{{SETTING_BATCH_BYTES, "100"},
                                           {SETTING_TIMESTAMP_DIFFERENCE, "10"},

@@ -37,7 +37,8 @@ TEST(CommitWindow, opens_fully_when_a_smaller_one_would_not_be_faster) {
     }
 }
 
-TEST(AppendQueue, gives_equal_bytes_to_small_and_large_requests) {
+// Returns the bytes that have passed, by the size of the requests.
+std::map<std::uint64_t, std::uint64_t> compete(bool tries_to_pass) {
     testing::FakeWorld world;
     std::uint64_t load = 1;
     AppendQueue queue(world.clock, [&load](std::uint64_t ahead, std::uint64_t) {
@@ -46,7 +47,7 @@ TEST(AppendQueue, gives_equal_bytes_to_small_and_large_requests) {
     std::map<std::uint64_t, std::uint64_t> passed;
     for (const std::uint64_t bytes : {100'000U, 1'000U}) {
         world.scheduler.spawn("connection", [&, bytes](Fiber& fiber) {
-            while (queue.try_pass({bytes}) ||
+            while ((tries_to_pass && queue.try_pass({bytes})) ||
                    queue.wait(fiber, {bytes}, [] { return NEVER; }).ok()) {
                 load += bytes;
                 passed[bytes] += bytes;
@@ -60,8 +61,15 @@ TEST(AppendQueue, gives_equal_bytes_to_small_and_large_requests) {
         world.pass(milliseconds(1));
     }
     world.scheduler.kill_all();
-    EXPECT_EQ(passed[1'000], 300'000U);
-    EXPECT_EQ(passed[100'000], 300'000U);
+    return passed;
+}
+
+TEST(AppendQueue, gives_equal_bytes_to_small_and_large_requests) {
+    for (const bool tries_to_pass : {true, false}) {
+        auto passed = compete(tries_to_pass);
+        EXPECT_EQ(passed[1'000], 300'000U) << tries_to_pass;
+        EXPECT_EQ(passed[100'000], 300'000U) << tries_to_pass;
+    }
 }
 
 }  // namespace mortar::backpressure_test

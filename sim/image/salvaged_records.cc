@@ -59,15 +59,18 @@ bool SalvagedRecords::contains(PartitionKey log, Sequence sequence, const Accept
     return std::any_of(first, end, [&](const auto& entry) { return accept(entry.second); });
 }
 
-void SalvagedRecords::fill_holes(PartitionKey key, Sequence last,
+void SalvagedRecords::fill_holes(PartitionKey key, Sequence last, const Accept& is_in_another_log,
                                  std::map<std::uint64_t, SeenRecord>& log) const {
     const auto found = records_.find(key);
     if (found == records_.end()) return;
+    const auto rank = [&](const SeenRecord& record) {
+        return std::pair(!is_in_another_log(record), record.leader_epoch);
+    };
     std::map<std::uint64_t, SeenRecord> fillers;
     for (const auto& [sequence, record] : found->second) {
         if (sequence > last.value || find_covering(log, sequence) != nullptr) continue;
-        SeenRecord& filler = fillers.try_emplace(sequence, record).first->second;
-        if (record.leader_epoch > filler.leader_epoch) filler = record;
+        const auto [filler, is_first] = fillers.try_emplace(sequence, record);
+        if (!is_first && rank(record) > rank(filler->second)) filler->second = record;
     }
     log.merge(fillers);
 }

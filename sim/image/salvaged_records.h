@@ -25,8 +25,9 @@ class SalvagedRecords {
     void add_appended(const Image& image, PartitionKey log, Sequence sequence);
 
     bool contains(PartitionKey log, Sequence sequence, const Accept& accept) const;
-    // Adds what the log lacks up to `last`. Of two records with one sequence, that of the later leader counts.
-    void fill_holes(PartitionKey key, Sequence last,
+    // Adds what the log lacks up to `last`. Of two records with one sequence, that of the later leader counts, unless a
+    // misdirected write may have brought it from another log.
+    void fill_holes(PartitionKey key, Sequence last, const Accept& is_in_another_log,
                     std::map<std::uint64_t, SeenRecord>& log) const;
     MutationId last_mutation() const { return last_mutation_; }
     const std::vector<LedgerRecord>& ledger() const { return ledger_; }

@@ -2,11 +2,9 @@
 """A broker creates and deletes more topics than 16 bits can number, and does not grow. usage: topic_churn_test.py BIN"""
 
 import contextlib
-import itertools
 import os
 import re
 import shutil
-import statistics
 import sys
 import tempfile
 from pathlib import Path
@@ -15,7 +13,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from local_broker import LocalBroker
 from topic_churn import churn
 
-WARM_UP, STRETCH, STRETCH_COUNT = 4000, 4000, 9
+WARM_UP, MEASURED = 4000, 36000
 # For each topic, that is 58 bytes of memory and 4 of the catalog. Journal files grow until they are freed.
 GROWTH_MAX = {"memory": 2 << 20, "descriptors": 200, "files": 1000, "journal_bytes": 32 << 20, "catalog_bytes": 128 << 10}
 
@@ -45,17 +43,12 @@ def keep(broker, name):
 def check(broker):
     broker.start()
     ids = [keep(broker, "first"), *churn(broker.address, WARM_UP)]
-    samples = [usage(broker)]
-    for _ in range(STRETCH_COUNT):
-        ids += churn(broker.address, STRETCH)
-        samples.append(usage(broker))
-    ids.append(keep(broker, "last"))
-    print(*samples, sep="\n")
-    growth = {name: samples[-1][name] - samples[0][name] for name in GROWTH_MAX}
-    # The allocator keeps the heap at its peak, which one backlog on a busy machine can raise. A leak shows in every stretch.
-    growth["memory"] = STRETCH_COUNT * statistics.median(after["memory"] - before["memory"] for before, after in itertools.pairwise(samples))
+    before = usage(broker)
+    ids += [*churn(broker.address, MEASURED), keep(broker, "last")]
+    after = usage(broker)
+    print(f"after {WARM_UP} topics: {before}\nafter {WARM_UP + MEASURED} topics: {after}")
     for name, limit in GROWTH_MAX.items():
-        assert growth[name] <= limit, f"{name} has grown by more than {limit}"
+        assert after[name] - before[name] <= limit, f"{name} has grown by more than {limit}"
 
     broker.stop()
     broker.start()

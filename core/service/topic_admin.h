@@ -36,6 +36,7 @@ class TopicAdmin {
 
     // A topic that exists is left as it is. TOPIC_EXISTS_MISMATCH if it never had that many partitions.
     // Before storage format 4 only the retention is stored, in a second step: INTERNAL if that fails.
+    // While many deleted topics await their removal, it first waits for up to REMOVAL_WAIT_MAX.
     Result<TopicReceipt> create(Fiber& fiber, const TopicCreation& creation,
                                 const CheckId& check_id = nullptr);
     Result<TopicReceipt> look_up(Fiber& fiber, std::string_view name);

@@ -45,6 +45,7 @@ std::array<std::byte, SEGMENT_HEAD_BYTES> segment_head();
 Result<bool> check_segment_head(ByteSpan bytes, const std::string& path);
 
 // Of a new segment. The salt depends only on the file's name, so that a segment without its head can still be read.
+// The exception is the segment that an interrupted truncation leaves under a later name: only its head tells its salt.
 Layout new_segment_layout(bool has_blocks, const std::string& folder, Sequence base_sequence);
 // Without padding.
 ByteVector encode_segment_head(const Layout& layout);

@@ -16,6 +16,8 @@ namespace mortar::sim {
 namespace {
 
 constexpr std::size_t HEAD_BYTES = 6;
+constexpr std::size_t HEAD_CHECKSUM_AT = HEAD_BYTES + sizeof(std::uint64_t);
+constexpr std::size_t BLOCK_HEAD_BYTES = HEAD_CHECKSUM_AT + sizeof(std::uint32_t);
 constexpr std::uint64_t SECTOR_BYTES = 512;
 constexpr std::uint64_t GAP_BYTES_MIN = 4;
 constexpr std::uint64_t INNER_GAP_BYTES = 8;
@@ -45,12 +47,24 @@ std::uint64_t skip_sector_gap(std::uint64_t here) {
     return (here + GAP_BYTES_MIN + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES;
 }
 
-// Whether the mark was written at this offset of this segment.
-bool is_own_mark(ByteSpan mark, const std::string& directory, std::uint64_t base_sequence,
-                 std::uint64_t offset) {
+// The salt follows from the segment's name, unless an interrupted truncation has left its new, empty segment under a later name.
+// The broker then goes on with the salt in the header.
+std::uint64_t salt_of_segment(ByteSpan header, const std::string& directory,
+                              std::uint64_t base_sequence) {
+    const std::uint64_t of_directory = std::uint64_t{crc32c(as_byte_span(directory))} << 32;
+    const std::uint64_t of_name = of_directory ^ base_sequence;
+    if (header.size() < BLOCK_HEAD_BYTES ||
+        crc32c(header.first(HEAD_CHECKSUM_AT)) != number<std::uint32_t>(header, HEAD_CHECKSUM_AT))
+        return of_name;
+    const std::uint64_t of_header = number<std::uint64_t>(header, HEAD_BYTES);
+    const bool is_from_truncation = base_sequence - (of_header ^ of_directory) <= UINT32_MAX;
+    return is_from_truncation ? of_header : of_name;
+}
+
+// Whether the mark was written at this offset of the segment that has this salt.
+bool is_own_mark(ByteSpan mark, std::uint64_t salt, std::uint64_t offset) {
     std::array<std::byte, 32> covered{};
-    store_be(covered.data(),
-             (std::uint64_t{crc32c(as_byte_span(directory))} << 32) ^ base_sequence);
+    store_be(covered.data(), salt);
     store_be(&covered[8], offset);
     store_be(&covered[16], std::uint64_t{number<std::uint32_t>(mark, 0)});
     store_be(&covered[24], number<std::uint64_t>(mark, 8));
@@ -368,10 +382,9 @@ LogFollower::WindowEnd LogFollower::read_window(ByteSpan window, Segment& segmen
             in = static_cast<std::size_t>(next);
             len = number<std::uint32_t>(window, in);
             // The records of a misdirected block are valid, and may even have the expected sequences.
-            const bool is_foreign =
-                len != 0 && follows_mark &&
-                !is_own_mark(window.subspan(in - BLOCK_MARK_BYTES), folder_, segment.base_sequence,
-                             offset + in - BLOCK_MARK_BYTES);
+            const bool is_foreign = len != 0 && follows_mark &&
+                                    !is_own_mark(window.subspan(in - BLOCK_MARK_BYTES),
+                                                 segment.salt, offset + in - BLOCK_MARK_BYTES);
             MORTAR_SOMETIMES(is_foreign && parse_seen_record(window.subspan(in)).has_value(),
                              "observer: a segment holds a misdirected record");
             if (len == 0 || is_foreign) return WindowEnd::SEGMENT_ENDS;
@@ -399,8 +412,11 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
     const std::uint64_t stamp = image.stamp ? image.stamp(path) : 0;
     if (stamp != 0 && stamp == segment.stamp) return;
     segment.stamp = stamp;
-    if (segment.offset <= HEAD_BYTES)
-        segment.has_blocks = image.read(path, HEAD_BYTES - 1, 1) == std::vector{std::byte{2}};
+    if (segment.offset <= HEAD_BYTES) {
+        const std::vector<std::byte> header = image.read(path, 0, BLOCK_HEAD_BYTES);
+        segment.has_blocks = header.size() >= HEAD_BYTES && header[HEAD_BYTES - 1] == std::byte{2};
+        segment.salt = salt_of_segment(header, folder_, segment.base_sequence);
+    }
     segment.offset = std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);
     // With blocks it reaches past the longest gap.
     std::uint64_t window_bytes = WINDOW_BYTES_MIN + (segment.has_blocks ? MARKED_BLOCK_BYTES : 0);

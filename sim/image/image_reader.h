@@ -74,6 +74,7 @@ class LogFollower {
         std::uint64_t base_sequence = 0;
         std::uint64_t offset = 0;  // up to which it was read; 0 = not yet
         std::uint64_t stamp = 0;   // of the file when it was read last, 0 = none
+        std::uint64_t salt = 0;    // of its marks
         bool is_listed = false;
         bool has_blocks = false;
     };

@@ -150,6 +150,34 @@ TEST_F(ImageReader, counts_records_once_that_recovery_copied_to_a_new_segment) {
     });
 }
 
+TEST_F(ImageReader, reads_the_segment_that_an_interrupted_truncation_left_under_a_later_name) {
+    run_on(node, [&](Fiber& fiber) {
+        LogOptions with_blocks = options();
+        with_blocks.writes_blocks = true;
+        const auto open = [&] {
+            return PartitionLog::open(fiber, env, FOLDER, "1/0", with_blocks,
+                                      std::make_shared<TailBudget>())
+                .value();
+        };
+        auto log = open();
+        append(fiber, *log, 1, 3);
+        ASSERT_TRUE(log->close(fiber).ok());
+        const Layout of_truncation = new_segment_layout(true, FOLDER, Sequence(2));
+        ASSERT_TRUE(create_segment(fiber, env.disk, FOLDER, Sequence(4), {}, of_truncation).ok());
+
+        log = open();
+        append(fiber, *log, 4, 6);
+        const std::string path = FOLDER + "/" + segment_file_name(Sequence(4));
+        const std::vector<std::byte> bytes = durable().read(path, 0, UINT32_MAX);
+        ASSERT_EQ(decode_segment_head(bytes, path).value(), of_truncation);
+        ASSERT_GT(bytes.size(), 2 * BLOCK_BYTES);
+        LogFollower follower(FOLDER);
+        EXPECT_EQ(follower.advance(durable()).size(), 6u);
+        expect_same(fiber, *log, follower);
+        ASSERT_TRUE(log->close(fiber).ok());
+    });
+}
+
 TEST_F(ImageReader, stops_at_a_damaged_record) {
     run_on(node, [&](Fiber& fiber) {
         const auto log = open_log(fiber);

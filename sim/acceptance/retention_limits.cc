@@ -57,6 +57,26 @@ Result<void> expire_steady_traffic(DrillCluster& cluster, TestClient& client) {
     return cluster.delete_topic("steady");
 }
 
+// A round that begins while the change waits for its commit still sees the old limit.
+Result<void> lift_limit_just_in_time(DrillCluster& cluster, TestClient& client) {
+    constexpr Duration LIMIT = seconds(2);
+    const PartitionKey log = MORTAR_TRY(client.create_topic("spared"));
+    MORTAR_TRY(client.set_policy("spared", {.max_age_ms = LIMIT.to_ms()}));
+    const MonoTime due = cluster.world().now() + LIMIT;
+    MORTAR_TRY(client.publish(log));
+    cluster.wait(due - milliseconds(100) - cluster.world().now());
+    for (const auto& broker : cluster.brokers()) {
+        broker->node().disk().faults().slow_files = {.prefix = "metadata",
+                                                     .stalled_until = due + RETENTION_EVERY * 3,
+                                                     .is_of_syncs_only = true};
+    }
+    MORTAR_TRY(client.set_policy("spared", {}));
+    for (const auto& broker : cluster.brokers())
+        broker->node().disk().faults().slow_files = {};
+    MORTAR_TRY(expect_trimmed(cluster, log, 0, "no removal follows the OK for lifting a limit"));
+    return cluster.delete_topic("spared");
+}
+
 Result<void> limit_after_restarts(Site& site, TestClient& client) {
     DrillCluster& cluster = site.cluster();
     const PartitionKey log = MORTAR_TRY(client.create_topic("restarted"));
@@ -272,6 +292,7 @@ Result<void> accept_age_limit(Site& site) {
     cluster.wait(seconds(8));
     MORTAR_TRY(
         expect_trimmed(cluster, log, message.value, "a limit that is lifted removes nothing"));
+    MORTAR_TRY(lift_limit_just_in_time(cluster, client));
     MORTAR_TRY(limit_after_restarts(site, client));
     return limit_with_stale_arrivals(site, client);
 }

@@ -249,7 +249,7 @@ class Everything(StateCase):
         self.check_everything(2048, group_count_min=47_000, id_count_min=140_000, key_count=3_000_000)
 
 
-class NewIdsForEver(StateCase):
+class JobCase(StateCase):
     def check_job(self, bound_mib, duration_s, ids_per_minute):
         self.start_with_bound(bound_mib)
         older = self.init("billing")
@@ -267,11 +267,18 @@ class NewIdsForEver(StateCase):
         self.init("newcomer")
         self.check_memory("the end")
 
+
+class NewIdsForEver(JobCase):
     def test_eight_hours_at_the_default_bound(self):
         self.check_job(2048, 8 * HOUR, JOB_IDS_PER_MINUTE)
 
     def test_a_week_of_a_smaller_job_at_the_smallest_bound(self):
         self.check_job(512, 7 * DAY, JOB_IDS_PER_MINUTE // 16)
+
+
+class AWeekOfNewIds(JobCase):
+    def test_at_the_default_bound(self):
+        self.check_job(2048, 7 * DAY, JOB_IDS_PER_MINUTE)
 
 
 if __name__ == "__main__":

@@ -70,6 +70,17 @@ TEST_F(JournalReuse, writes_rounds_without_growing_the_file) {
     EXPECT_EQ(content().size(), size);
 }
 
+TEST_F(JournalReuse, ends_a_round_with_a_whole_end_block_and_leaves_the_rest) {
+    const ByteVector before = content();
+    publish("new");
+    const ByteVector after = content();
+    const std::uint64_t end = block_with("new") + BLOCK_BYTES;
+    const ByteSpan end_block = ByteSpan(after).subspan(end, BLOCK_BYTES);
+    EXPECT_TRUE(head().layout().read_end_block(end, end_block).has_value());
+    EXPECT_TRUE(std::ranges::equal(ByteSpan(after).subspan(end + BLOCK_BYTES),
+                                   ByteSpan(before).subspan(end + BLOCK_BYTES)));
+}
+
 TEST_F(JournalReuse, takes_a_round_that_is_larger_than_the_file) {
     publish(std::string(FILE_BYTES + 8 * BLOCK_BYTES, 'x'));
     crash_and_recover();

@@ -202,6 +202,7 @@ Result<void> corrupt_every_replica(Site& site) {
             MORTAR_TRY(site.stop(*broker));
         MORTAR_TRY(site.restart_all());
     }
+    const LeaderEpoch term = MORTAR_TRY(cluster.await_healthy())->replica_view().leader_epoch;
     const std::uint64_t rotation = cluster.rng().below(3);
     for (const auto& broker : cluster.brokers()) {
         SimDisk& disk = broker->node().disk();
@@ -218,6 +219,10 @@ Result<void> corrupt_every_replica(Site& site) {
     for (const auto& broker : cluster.brokers())
         MORTAR_TRY(cluster.await("replicas that are corrupt in different places repair each other",
                                  ELECTION_WAIT, [&] { return site.holds_acknowledged(*broker); }));
+    // Otherwise the partition was offline until its replicas were merged.
+    const BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
+    MORTAR_TRY(cluster.expect(leader.replica_view().leader_epoch == term,
+                              "replicas repair each other without an election"));
     return site.fail_over();
 }
 

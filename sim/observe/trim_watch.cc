@@ -3,6 +3,12 @@
 #include <algorithm>
 
 namespace mortar::sim {
+namespace {
+
+// A trim that is committed this long after a split may have been planned before it.
+constexpr Duration SPLIT_OVERLAP = seconds(1);
+
+}  // namespace
 
 void TrimWatch::look() {
     if (is_reading_) return;
@@ -42,10 +48,32 @@ std::uint64_t TrimWatch::kept_bytes(PartitionKey log, Sequence through) const {
             const PartitionLog* stored = proposer->broker()->partition_log(key);
             if (stored == nullptr) return UINT64_MAX;
             for (const SegmentExtent& segment : stored->extents())
-                bytes += key != log || segment.last > through ? segment.size_bytes : 0;
+                bytes += key != log || segment.last > through
+                             ? planned_bytes(*proposer, key, segment)
+                             : 0;
         }
     }
     return bytes;
+}
+
+// A split drops the messages that were removed earlier, and the padding of the others.
+std::uint64_t TrimWatch::planned_bytes(BrokerNode& broker, PartitionKey log,
+                                       const SegmentExtent& segment) const {
+    const auto split = splits_.find({broker.index(), log});
+    const bool was_just_split = split != splits_.end() &&
+                                split->second.before.last == segment.last &&
+                                broker.node().world().now() < split->second.at + SPLIT_OVERLAP;
+    return was_just_split ? std::max(split->second.before.size_bytes, segment.size_bytes)
+                          : segment.size_bytes;
+}
+
+void TrimWatch::note_split(BrokerNode& broker, PartitionKey log, Sequence start) {
+    const PartitionLog* stored = broker.is_ready() ? broker.broker()->partition_log(log) : nullptr;
+    if (stored == nullptr) return;
+    const std::vector<SegmentExtent> segments = stored->extents();
+    const auto split = std::ranges::lower_bound(segments, start, {}, &SegmentExtent::last);
+    if (split != segments.end() && split->last > start)
+        splits_[{broker.index(), log}] = {broker.node().world().now(), *split};
 }
 
 void TrimWatch::note_offices() {
@@ -126,6 +154,7 @@ void TrimWatch::on_written(BrokerNode& broker, std::string_view path) {
     const std::string directory(path.substr(0, path.rfind('/')));
     const PartitionKey log = log_of_folder(directory).value();
     const SeenEnd start = read_start_file(broker.cached_image(), std::string(path));
+    note_split(broker, log, Sequence(start.sequence));
     for (auto& checker : checkers_)
         checker->on_log_trimmed(broker.index(), log, Sequence(start.sequence));
     std::map<std::uint64_t, SeenRecord>& kept = records_[log];

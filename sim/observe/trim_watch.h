@@ -36,6 +36,14 @@ class TrimWatch {
     void on_written(BrokerNode& broker, std::string_view path);
 
   private:
+    struct Split {
+        MonoTime at;
+        SegmentExtent before;
+    };
+
+    std::uint64_t planned_bytes(BrokerNode& broker, PartitionKey log,
+                                const SegmentExtent& segment) const;
+    void note_split(BrokerNode& broker, PartitionKey log, Sequence start);
     // True if it has a trim that was not known.
     bool read_catalog(const Catalog& catalog);
     void read_compaction(const Topic& topic);
@@ -45,7 +53,8 @@ class TrimWatch {
     std::vector<std::unique_ptr<Checker>>& checkers_;
     TrimmedRecords records_;
     std::map<PartitionKey, Sequence> committed_;
-    std::map<PartitionKey, CompactionSwitch> switches_;  // the latest
+    std::map<PartitionKey, CompactionSwitch> switches_;             // the latest
+    std::map<std::pair<std::size_t, PartitionKey>, Split> splits_;  // the latest, by broker
     MonoTime looked_at_;
     std::vector<ReplicaView> offices_;  // by broker, as last noted
     bool is_reading_ = false;           // the checkers' questions then start no further look

@@ -40,5 +40,34 @@ TEST_F(TrimObserver, sees_a_trim_whose_topic_is_deleted_before_the_next_look) {
     EXPECT_EQ(broken(), "a broker removes records only after that is committed");
 }
 
+TEST_F(TrimObserver, counts_a_segment_with_its_old_size_just_after_a_split) {
+    BrokerNode& leader = *start_brokers().value();
+    leader.node().disk().set_operation_hook([&](OperationPoint point, const DiskOperation& done) {
+        if (point == OperationPoint::AFTER && done.op == DiskOp::WRITE)
+            state.trims.on_written(leader, done.path);
+    });
+    TestClient admin(cluster);
+    const PartitionKey log = admin.create_topic("t", 2).value();
+    ASSERT_TRUE(admin.publish(log, 10, 1000).ok());
+    state.trims.note_offices();
+    const auto kept_bytes = [&] { return state.trims.kept_bytes(sibling(log, 1), Sequence(0)); };
+    const auto stored = [&] { return leader.broker()->partition_log(log); };
+    cluster.wait(seconds(2));
+    const std::uint64_t whole_bytes = stored()->extents().front().size_bytes;
+
+    ASSERT_TRUE(admin
+                    .manage("t", {.action = wire::ManageAction::PURGE,
+                                  .through = {Sequence(8), Sequence(0)}})
+                    .ok());
+    ASSERT_TRUE(
+        cluster
+            .await("a split", seconds(30), [&] { return stored()->trimmed().last == Sequence(8); })
+            .ok());
+    ASSERT_LT(stored()->extents().front().size_bytes, whole_bytes);
+    const std::uint64_t just_after = kept_bytes();
+    cluster.wait(seconds(1));
+    EXPECT_EQ(just_after - kept_bytes(), whole_bytes - stored()->extents().front().size_bytes);
+}
+
 }  // namespace
 }  // namespace mortar::sim::trim_watch_test

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "core/batch/kafka_batch.h"
 #include "core/batch/marker.h"
 #include "core/produce/backlog_pace.h"
 #include "tests/unit/deliver/client.h"
@@ -451,6 +452,37 @@ TEST(Delivery, a_group_without_members_looks_for_gaps_in_format_4_and_tries_agai
         EXPECT_EQ(bench.state().skipped, has_gap ? 1U : 0U);
         bench.disk().faults().fails = nullptr;
     }
+}
+
+TEST(Delivery, waits_at_an_open_transaction_until_its_marker) {
+    DeliveryBench bench;
+    for (std::uint16_t format = 2; format <= 4; ++format)
+        bench.propose(FormatRaised{format});
+    bench.kill();
+    const auto append_batch = [&bench](const ByteVector& value) {
+        bench.run([&](Fiber&) {
+            const Record record{
+                {}, ProducerId(7), ProducerSeq(1), 0, bench.leader_epoch(), RecordKind::KAFKA_BATCH,
+                {}, value};
+            ASSERT_TRUE(bench.table().find({TOPIC, PartitionIndex(0)})->append(record).ok());
+        });
+    };
+    ByteVector open(kafka::STORED_HEAD_BYTES);
+    kafka::BatchHead head{.count = 1};
+    head.other_attributes = kafka::BatchHead::TRANSACTIONAL;
+    kafka::seal_batch(open, head);
+    bench.publish("before");
+    append_batch(open);
+    bench.publish("after");
+
+    Reader client(bench, "g");
+    ASSERT_EQ(client.pull().size(), 1u);
+    EXPECT_TRUE(client.pull().empty());
+    append_batch(encode_marker({ProducerId(7)}, bench.leader_epoch(), 0));
+    bench.run_for(milliseconds(100));
+    const std::vector<Message> rest = client.pull();
+    ASSERT_EQ(rest.size(), 1u);
+    EXPECT_EQ(rest[0].value, "after");
 }
 
 TEST(Delivery, stops_pushing_while_the_outbox_is_full_and_goes_on_later) {

@@ -844,6 +844,15 @@ TEST(Transfer, is_not_undone_by_the_priority_for_ten_minutes) {
     EXPECT_TRUE(cluster.run_until([&] { return cluster.leader() == &cluster[0]; }, seconds(10)));
 }
 
+TEST(Transfer, without_a_named_successor_goes_to_a_follower_that_is_in_sync) {
+    Cluster cluster;
+    start_with_records(cluster);
+    const Result<NodeId> successor = cluster[0].replica->request_transfer(std::nullopt);
+    ASSERT_TRUE(successor.ok());
+    EXPECT_EQ(*successor, NodeId(1));
+    EXPECT_TRUE(cluster.run_until([&] { return cluster.leader() == &cluster[1]; }, seconds(1)));
+}
+
 // A log whose copies do not suffice refuses for itself; what can commit is not kept from it.
 TEST(ReadOnly, is_not_the_node_when_one_log_lacks_copies) {
     Cluster cluster;

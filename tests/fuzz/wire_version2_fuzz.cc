@@ -23,6 +23,13 @@ void check_extensions(ByteSpan input) {
     MORTAR_ASSERT(std::ranges::equal(again.headers, properties.headers));
 }
 
+std::byte defined_flags(testing::Reencoder reencode) {
+    const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
+    const testing::Reencoder describe = testing::reencode_request<wire::decode_describe>;
+    if (reencode == read) return std::byte{0b11101};
+    return reencode == describe ? std::byte{0b101} : std::byte{0b1};
+}
+
 void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
     const Result<ByteVector> encoded = reencode(input);
     if (!encoded.ok()) {
@@ -33,8 +40,7 @@ void check_round_trip(testing::Reencoder reencode, ByteSpan input) {
     }
     MORTAR_ASSERT(encoded->size() <= input.size());
     // Only the two bytes of a query's flags may differ: undefined bits are ignored, and encoded as 0.
-    const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
-    const std::byte defined = reencode == read ? std::byte{0b1101} : std::byte{0b0001};
+    const std::byte defined = defined_flags(reencode);
     std::size_t flags_at = encoded->size();
     for (std::size_t i = 0; i < encoded->size(); ++i) {
         if ((*encoded)[i] == input[i]) continue;

@@ -26,8 +26,9 @@ void check_extensions(ByteSpan input) {
 std::byte defined_flags(testing::Reencoder reencode) {
     const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
     const testing::Reencoder describe = testing::reencode_request<wire::decode_describe>;
+    const testing::Reencoder locate = testing::reencode_with_long_ids<wire::decode_locate>;
     if (reencode == read) return std::byte{0b11101};
-    return reencode == describe ? std::byte{0b101} : std::byte{0b1};
+    return reencode == describe || reencode == locate ? std::byte{0b101} : std::byte{0b1};
 }
 
 void check_round_trip(testing::Reencoder reencode, ByteSpan input) {

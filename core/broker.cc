@@ -60,6 +60,11 @@ StorageOptions storage_options(const BrokerOptions& options, const MemoryBudgets
     storage.listeners = std::move(listeners);
     storage.node_id = options.config.node_id;
     storage.member_count = static_cast<std::uint16_t>(options.config.peers.size());
+    if (options.config.join) {
+        ClusterMember own = *configured_members(options.config).find(options.config.node_id);
+        own.slot = 0;
+        storage.sole_member = ClusterMembership{0, {own}};
+    }
     storage.metadata_snapshot_records = options.config.metadata_snapshot_records;
     storage.log.segment_max_bytes = options.config.segment_max_bytes;
     storage.log.checkpoint_every_bytes = options.checkpoint_every_bytes;
@@ -450,11 +455,15 @@ void Broker::build_replica() {
     replica.new_cluster_id = parts.folder->identity().cluster_id;
     replica.incarnation = env_.rng.stream("broker.incarnation").next();
     replica.priority = config.leader_priority;
+    replica.configured = configured_members(config);
+    replica.is_clustered = is_cluster();
+    replica.may_found_cluster = !config.join;
     replica.care = options_.care;
     replica.flow = options_.flow;
     replica.is_restored = is_restored();
     replica.shares_priority = [&parts](NodeId node) {
-        return parts.settings == nullptr || parts.settings->has_same_priority(node);
+        return parts.settings == nullptr || parts.replica->membership() ||
+               parts.settings->has_same_priority(node);
     };
     if (parts.monitor != nullptr) {
         replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
@@ -476,6 +485,7 @@ void Broker::build_replica() {
         return parts.forks == nullptr ? Result<void>() : parts.forks->check_identity(identity);
     };
     links.identity.listen_client = advertised_address(config, client_address_);
+    replica.client_address = links.identity.listen_client;
     links.identity.listen_admin = admin_address_;
     for (const PeerConfig& peer : config.peers) {
         replica.nodes.push_back(peer.node_id);
@@ -488,6 +498,7 @@ void Broker::build_replica() {
         replica.on_joined = [&joined = *parts.links](const peer::ClusterId& cluster_id) {
             joined.set_cluster_id(cluster_id);
         };
+        replica.on_members = std::bind_front(&Broker::follow_members, this);
         replica.disconnect = std::bind_front(&peer::PeerLinks::disconnect, parts.links.get());
         if (options_.peer_version_max >= peer::PEER_VERSION_OF_TERMS) {
             parts.forks = std::make_unique<ForkGuard>(parts.storage_env, *parts.storage.promises(),
@@ -501,6 +512,29 @@ void Broker::build_replica() {
     parts.office->set_replica(parts.replica.get());
     parts.storage.metadata()->set_salt_check(
         [this] { return have_all_spoken(peer::PEER_VERSION_OF_ID_SALTS); });
+}
+
+// Whatever describes the cluster to clients reads the configuration, so its peers become the voters.
+void Broker::follow_members(const std::vector<ClusterMember>& peers) {
+    std::vector<peer::PeerAddress> addresses;
+    std::vector<NodeId> ids;
+    for (const ClusterMember& peer : peers) {
+        addresses.push_back({peer.node_id, peer.addr});
+        ids.push_back(peer.node_id);
+        const Result<ListenAddress> address = parse_address(peer.addr);
+        if (address.ok() && options_.on_peer_host) options_.on_peer_host(address->host);
+    }
+    parts_->links->set_peers(addresses);
+    if (parts_->guard != nullptr) parts_->guard->set_peers(std::move(ids));
+    if (parts_->server != nullptr) parts_->server->end_outdated_connections();
+    const std::optional<ClusterMembership>& installed = parts_->replica->membership();
+    if (!installed) return;
+    Config& config = options_.config;
+    config.join = true;
+    config.leader_priority = parts_->replica->voters();
+    config.peers.clear();
+    for (const NodeId voter : installed->voters())
+        config.peers.push_back({voter, installed->find(voter)->addr, {}});
 }
 
 // Each node counts as of its last handshake, so also one that is down now.
@@ -603,6 +637,7 @@ Result<void> Broker::serve(Fiber& fiber) {
     parts.keeping.spawn("broker.topics",
                         [&keeper = *parts.storage.keeper()](Fiber& own) { keeper.run(own); });
     if (supported_features().retention) start_maintenance();
+    parts.replica->announce_members();
     if (parts.guard != nullptr) {
         parts.links->start(std::move(parts.peer_listener), *parts.guard);
         parts.maintaining.spawn("broker.stamps", [&parts](Fiber& own) { parts.guard->run(own); });

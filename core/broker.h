@@ -69,6 +69,8 @@ struct BrokerOptions {
         std::map<std::string, Net*> kafka = {};  // by the name of the listener
     };
     Nets nets{};
+    // Called with the host of each peer when the members have changed, so that TLS admits it. May be null.
+    std::function<void(const std::string&)> on_peer_host = nullptr;
     std::function<std::uint64_t()> tls_expires_unix_s = nullptr;
     // Lower: an upgrade raises the storage format only this far.
     std::uint16_t format_max = STORAGE_FORMAT_MAX;
@@ -133,6 +135,7 @@ class Broker : public AdminState {
     Result<void> listen();
     Result<void> recover(Fiber& fiber);
     void build_replica();
+    void follow_members(const std::vector<ClusterMember>& peers);
     void build_kafka();
     bool is_restored() const;
     bool have_all_spoken(std::uint16_t version) const;  // of the peer protocol
@@ -144,7 +147,7 @@ class Broker : public AdminState {
     void start_maintenance();
     Result<void> serve(Fiber& fiber);
     void stop_playing(Fiber& fiber);
-    bool is_cluster() const { return options_.config.peers.size() > 1; }
+    bool is_cluster() const { return is_clustered(options_.config); }
     Result<void> shut_down(Fiber& fiber);
     StatusReporter reporter() const;
 

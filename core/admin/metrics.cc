@@ -16,6 +16,11 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_quorum_state", "gauge",
      "0 healthy, 1 soft (a follower is away or behind), 2 read-only (no leader, or it can commit "
      "nothing)."},
+    {"mortarmq_cluster_nodes", "gauge",
+     "Members by their role: voter, leaving or learner. Present once the members have been "
+     "changed."},
+    {"mortarmq_learner_missing_bytes", "gauge",
+     "An estimate of what a learner has yet to copy. Only the leader has it."},
     {"mortarmq_topic_messages_produced_total", "counter",
      "Messages committed since the topic was created."},
     {"mortarmq_topic_messages_delivered_total", "counter",
@@ -190,6 +195,21 @@ void add_stage(Samples& samples, const NodeStatus::Stage& stage) {
     samples.add(Metric::STAGE_DURATION, labels, std::to_string(count), "_count");
 }
 
+void add_members(Samples& samples, const MembershipReport& report) {
+    const std::vector<ClusterMember>& members = report.membership.members;
+    for (const std::string_view role : {"voter", "leaving", "learner"}) {
+        const auto count = std::ranges::count(members, role, &ClusterMember::role);
+        samples.add(Metric::NODES, label("role", std::string(role)),
+                    static_cast<std::uint64_t>(count));
+    }
+    for (std::size_t i = 0; i < report.progress.size(); ++i) {
+        if (members[i].is_voter) continue;
+        samples.add(Metric::LEARNER_MISSING,
+                    label("learner", std::to_string(members[i].node_id.value)),
+                    report.progress[i].missing_bytes);
+    }
+}
+
 void add_node(Samples& samples, const NodeStatus& node) {
     for (const NodeStatus::Stage& stage : node.stages)
         add_stage(samples, stage);
@@ -201,6 +221,7 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::CONNECTIONS, "", node.connection_count);
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
+    if (node.members) add_members(samples, *node.members);
     samples.add(Metric::PUBLISHING_STOPPED, "",
                 std::uint64_t{node.is_publishing_stopped ? 1u : 0u});
     samples.add(Metric::CONSUMING_STOPPED, "", std::uint64_t{node.is_consuming_stopped ? 1u : 0u});

@@ -29,6 +29,8 @@ enum class Metric : std::uint8_t {
     CONNECTIONS,
     LEADER_EPOCH,
     QUORUM_STATE,
+    NODES,
+    LEARNER_MISSING,
     PRODUCED,
     DELIVERED,
     DROPPED,
@@ -81,7 +83,7 @@ enum class Metric : std::uint8_t {
     MEMORY,
     MEMORY_MAX,
 };
-inline constexpr std::size_t METRIC_COUNT = 55;
+inline constexpr std::size_t METRIC_COUNT = 57;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

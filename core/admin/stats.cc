@@ -44,6 +44,21 @@ std::string_view state_name(bool is_quarantined) {
 }
 
 // Into an open object; nothing when there is none.
+void write_members(JsonWriter& writer, const MembershipReport& report) {
+    writer.key("nodes").begin_array();
+    for (std::size_t i = 0; i < report.membership.members.size(); ++i) {
+        const ClusterMember& member = report.membership.members[i];
+        writer.begin_object().key("node_id").number(member.node_id.value);
+        writer.key("role").string(member.role());
+        if (!report.progress.empty()) {
+            writer.key("problem").string(report.progress[i].problem);
+            writer.key("missing_bytes").number(report.progress[i].missing_bytes);
+        }
+        writer.end_object();
+    }
+    writer.end_array();
+}
+
 void write_quarantined_partitions(JsonWriter& writer, const NodeStatus& node) {
     if (node.quarantined_partitions.empty()) return;
     writer.key("quarantined_partitions").begin_array();
@@ -461,6 +476,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
         writer.end_object();
     }
     writer.end_array();
+    if (node.members) write_members(writer, *node.members);
     write_quarantined_partitions(writer, node);
     writer.key("unserved_partitions").number(node.unserved_partition_count);
     writer.key("closed_partitions").number(node.closed_partition_count);

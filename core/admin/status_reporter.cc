@@ -48,6 +48,10 @@ NodeStatus StatusReporter::node_status() const {
     status.trouble = replica.trouble;
     status.needs_repair = replica.needs_repair;
     status.not_ready = replica.not_ready;
+    if (sources_.replica != nullptr && sources_.replica->membership()) {
+        const Result<MembershipReport> report = sources_.replica->report_members();
+        status.members = report.ok() ? *report : MembershipReport{*sources_.replica->membership()};
+    }
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
                                     follower.is_in_sync, follower.lag_records,

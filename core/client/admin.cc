@@ -159,6 +159,7 @@ Result<wire::ManageResult> manage(Fiber& fiber, const ClientEnv& env, Link& link
     const Result<ByteVector> result = request_until(
         fiber, env, link, wire::Op::DECLARE, [&frame] { return frame; }, deadline,
         request.action != wire::ManageAction::DESCRIBE &&
+            request.action != wire::ManageAction::DESCRIBE_MEMBERS &&
             request.action != wire::ManageAction::ASSESS_LOSS);
     // An older broker has looked for a topic without a name.
     if (is_of_cluster && result.is(ErrorCode::INVALID_TOPIC)) return wire::decode_manage_result({});

@@ -8,6 +8,7 @@
 #include "core/fiber/deadline.h"
 #include "core/wire/client_name.h"
 #include "core/wire/codec.h"
+#include "core/wire/connect_result.h"
 
 namespace mortar::client {
 
@@ -378,6 +379,7 @@ void Link::on_connected(const Result<ByteSpan>& answer) {
         end_session(answer.error());
         return;
     }
+    route_.set_members(wire::decode_connect_result(*answer));
     up_ = true;
     came_up_ = true;
     ++session_;

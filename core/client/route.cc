@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "core/base/assert.h"
+#include "core/base/cluster_membership.h"
 
 namespace mortar::client {
 
@@ -75,7 +76,7 @@ std::vector<std::string> split_addresses(const std::vector<std::string>& entries
 }
 
 Route::Route(std::vector<std::string> addresses, Rng rng)
-    : addresses_(std::move(addresses)), rng_(rng) {
+    : addresses_(std::move(addresses)), given_count_(addresses_.size()), rng_(rng) {
     MORTAR_ASSERT(!addresses_.empty());
 }
 
@@ -96,6 +97,15 @@ Route::Attempt Route::next() {
     const bool begins_round = tried_.empty();
     if (find_tried(current_) == nullptr) tried_.push_back({current_, false});
     return {current_, std::exchange(pause_, {}), is_hurried(), begins_round};
+}
+
+void Route::set_members(std::string_view addresses) {
+    if (addresses.empty()) return;
+    addresses_.resize(given_count_);
+    addresses_.emplace_back(addresses);
+    addresses_ = split_addresses(addresses_);
+    addresses_.resize(std::min(addresses_.size(), given_count_ + MEMBER_COUNT_MAX));
+    next_index_ %= addresses_.size();
 }
 
 bool Route::is_hurried() const {

@@ -3,6 +3,7 @@
 //           after the other; a round that led to no leader is followed by a random pause, which doubles while no broker
 //           responds. A good session's end begins anew, at the same broker first: it may only have restarted.
 // Owns:     the list, and what the present round has learned. A named leader that is not in the list is tried, not kept.
+//           The members of a cluster that has changed them are kept after the given addresses.
 // Errors:   none.
 // Invariant: between two pauses at most list + HINTS_PER_ROUND_MAX + 1 attempts. In a round nobody is tried again that did
 //           not answer, and no hint is followed that is older than what was heard before.
@@ -77,6 +78,8 @@ class Route {
 
     Attempt next();
     void on_end(const Ending& ending);
+    // A broker has named the cluster's members. They replace those that were named before.
+    void set_members(std::string_view addresses);
     // The next attempt begins a new round.
     bool is_round_over() const { return preferred_.empty() && !find_untried(); }
     // The list names another broker than the one tried last.
@@ -99,6 +102,7 @@ class Route {
     void take_hint(const LeaderHint& hint);
 
     std::vector<std::string> addresses_;
+    std::size_t given_count_;  // the first ones of addresses_
     Rng rng_;
     std::size_t next_index_ = 0;
     std::string current_;    // tried last

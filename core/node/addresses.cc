@@ -1,5 +1,7 @@
 #include "core/node/addresses.h"
 
+#include <algorithm>
+
 namespace mortar {
 namespace {
 
@@ -11,6 +13,18 @@ std::string reached_at(const std::string& peer_addr, const std::string& bound) {
 }
 
 }  // namespace
+
+ClusterMembership configured_members(const Config& config) {
+    ClusterMembership configured;
+    for (const NodeId node_id : config.leader_priority) {
+        const auto peer = std::ranges::find(config.peers, node_id, &PeerConfig::node_id);
+        if (peer == config.peers.end()) continue;
+        const auto slot = std::ranges::count_if(
+            config.peers, [node_id](const PeerConfig& each) { return each.node_id < node_id; });
+        configured.members.push_back({node_id, peer->addr, static_cast<std::uint8_t>(slot)});
+    }
+    return configured;
+}
 
 std::string bound_address(const std::string& asked, std::uint16_t port) {
     return asked.substr(0, asked.rfind(':') + 1) + std::to_string(port);
@@ -29,7 +43,7 @@ std::string advertised_kafka_address(const Config& config, const KafkaListenerCo
     if (!listener.advertise.empty()) return listener.advertise;
     std::string address = bound;
     for (const PeerConfig& peer : config.peers) {
-        if (peer.node_id == config.node_id && config.peers.size() > 1)
+        if (peer.node_id == config.node_id && is_clustered(config))
             address = reached_at(peer.client_addr.empty() ? peer.addr : peer.client_addr, bound);
     }
     const Result<ListenAddress> parsed = parse_address(address);

@@ -4,11 +4,15 @@
 #include <cstdint>
 #include <string>
 
+#include "core/base/cluster_membership.h"
 #include "core/node/config.h"
 
 namespace mortar {
 
 // The configured address with the port that was really bound.
+// In the order of leader_priority.
+ClusterMembership configured_members(const Config& config);
+
 std::string bound_address(const std::string& asked, std::uint16_t port);
 // Where other nodes send clients while this node leads. bound: its client listener.
 std::string advertised_address(const Config& config, const std::string& bound);

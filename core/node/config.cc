@@ -5,6 +5,7 @@
 #include <limits>
 #include <optional>
 
+#include "core/base/cluster_membership.h"
 #include "core/base/json.h"
 #include "core/base/quantity.h"
 #include "core/base/text_input.h"
@@ -168,7 +169,8 @@ Result<void> take_peers(Config& config, const JsonValue& value) {
     constexpr std::string_view ALLOWED =
         "an array of 1, 3 or 5 entries {\"node_id\", \"addr\", \"client_addr\"?}";
     if (!value.is(Kind::ARRAY)) return wrong_type("peers", value, ALLOWED);
-    if (!is_cluster_size(value.items.size())) {
+    // check_across_keys allows the other sizes only with join.
+    if (value.items.empty() || value.items.size() > MEMBER_COUNT_MAX) {
         return refused("peers", value, "has " + std::to_string(value.items.size()) + " entries",
                        ALLOWED);
     }
@@ -469,8 +471,7 @@ constexpr std::string_view ADDRESS_SCHEMA =
 constexpr std::string_view LISTEN_WS_SCHEMA =
     R"({"type":"string","pattern":"^(off|([0-9A-Za-z._-]+|\\[[0-9A-Fa-f:.]+\\]):[0-9]+)$"})";
 constexpr std::string_view PEERS_SCHEMA =
-    R"({"type":"array","oneOf":[{"minItems":1,"maxItems":1},{"minItems":3,"maxItems":3},)"
-    R"({"minItems":5,"maxItems":5}],)"
+    R"({"type":"array","minItems":1,"maxItems":8,)"
     R"("items":{"type":"object","required":["node_id","addr"],"additionalProperties":false,)"
     R"("properties":{"node_id":{"type":"integer","minimum":0,"maximum":65535},)"
     R"("addr":{"type":"string"},"client_addr":{"type":"string"}}}})";
@@ -594,6 +595,10 @@ constexpr Key KEYS[] = {
     plain_key<take_priority>("leader_priority",
                              "node_ids, who leads first; default: the order of peers",
                              print_priority, PRIORITY_SCHEMA, false),
+    flag_key<&Config::join>(
+        "join",
+        "never found a cluster, but take the members from the data directory or "
+        "from the nodes in peers, which may then be 1 to 8; true or false"),
     address_key<&Config::listen_client>("listen_client", "address for clients"),
     address_key<&Config::listen_peer>("listen_peer", "address for the other nodes"),
     path_key<&Config::data_dir>("data_dir", "the data directory", true),

@@ -44,7 +44,7 @@ inline constexpr std::size_t KAFKA_LISTENER_COUNT_MAX = 8;
 
 struct Config {
     NodeId node_id;
-    std::vector<PeerConfig> peers;        // 1, 3 or 5
+    std::vector<PeerConfig> peers;        // 1, 3 or 5, or with join up to MEMBER_COUNT_MAX
     std::vector<NodeId> leader_priority;  // each peer once
     std::string listen_client = "0.0.0.0:7188";
     std::string listen_peer = "0.0.0.0:7189";
@@ -97,9 +97,15 @@ struct Config {
     bool admin_requires_token = false;
     bool admin_console = false;
     std::vector<std::string> admin_hosts;  // empty = any
-    bool allows_anonymous = false;         // no key: only the command line can turn tokens off
+    bool join = false;
+    bool allows_anonymous = false;  // no key: only the command line can turn tokens off
     bool operator==(const Config&) const = default;
 };
+
+// Whether the node has peer links.
+inline bool is_clustered(const Config& config) {
+    return config.peers.size() > 1 || config.join;
+}
 
 // Kafka's num.partitions.
 inline std::uint16_t kafka_partition_count(const Config& config) {

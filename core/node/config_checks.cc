@@ -64,7 +64,7 @@ Result<void> check_tls(const Config& config) {
             return conflict("tls_cert_file is missing, and the TLS mode \"" + *mode +
                             "\" needs it");
     }
-    if (!config.tls_cert_file.empty() && config.peers.size() > 1 && config.tls_peer != "off" &&
+    if (!config.tls_cert_file.empty() && is_clustered(config) && config.tls_peer != "off" &&
         config.tls_ca_file.empty())
         return conflict("tls_ca_file is missing, and TLS between the nodes needs it");
     return {};
@@ -99,6 +99,10 @@ Result<void> check_peers(const Config& config) {
         return std::any_of(config.peers.begin(), config.peers.end(),
                            [node_id](const PeerConfig& peer) { return peer.node_id == node_id; });
     };
+    if (!config.join && !is_cluster_size(config.peers.size())) {
+        return conflict("peers: it has " + std::to_string(config.peers.size()) +
+                        " entries; allowed: an array of 1, 3 or 5 entries, or with join up to 8");
+    }
     if (!is_peer(config.node_id)) {
         return conflict("peers: no entry for this node, node_id " +
                         std::to_string(config.node_id.value) +

@@ -60,7 +60,7 @@ Result<void> check_identity(const NodeIdentity& identity, const Config& config) 
                 ", this is node " + std::to_string(config.node_id.value) +
                 "; use another data_dir, or that node_id; restore a cluster node with --config");
     }
-    if (identity.is_dev && config.peers.size() > 1) {
+    if (identity.is_dev && is_clustered(config)) {
         return make_error(ErrorCode::INVALID_CONFIG,
                           "data_dir: it was made with --dev and cannot join a cluster of " +
                               std::to_string(config.peers.size()) + " nodes; use another data_dir");
@@ -152,7 +152,7 @@ Result<FolderSecrets> check_folder(Fiber& fiber, Disk& disk, const Config& confi
     }
     FolderSecrets secrets;
     secrets.token_digests = MORTAR_TRY(load_client_tokens(fiber, disk, config, read_file));
-    if (config.peers.size() > 1)
+    if (is_clustered(config))
         secrets.peer_key = MORTAR_TRY(load_peer_key(fiber, disk, config, read_file));
     return secrets;
 }

@@ -24,6 +24,8 @@ PeerSettings::PeerSettings(Log& log, const Config& config, peer::PeerHandler& ne
                             "group_members_max", "admin_requires_token", "kafka_client_auth",
                             "kafka_principal_mapping_rules", "kafka_super_users"})
         own_[key] = compared_text(config_value_text(config, key));
+    // The members then carry the priority.
+    if (config.join) own_.erase("leader_priority");
 }
 
 bool PeerSettings::has_same_priority(NodeId node) const {

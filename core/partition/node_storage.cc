@@ -78,8 +78,8 @@ Result<void> NodeStorage::open_metadata(Fiber& fiber) {
     MORTAR_ASSERT(promises_ == nullptr);
     is_loss_accepted_ = env_.disk.open(fiber, ACCEPT_DATA_LOSS_FILE_NAME, OpenMode::READ).ok();
     if (is_cluster()) MORTAR_TRY(set_aside_corrupt_state(fiber, env_));
-    promises_ =
-        MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id, options_.member_count));
+    promises_ = MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id,
+                                              options_.member_count, options_.sole_member));
     MORTAR_TRY(check_before_recovery(fiber));
     const auto mark_torn = [this](Fiber& own) {
         is_metadata_torn_ = true;
@@ -143,12 +143,12 @@ Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
     } else {
         raise_alarm(env_.log, Alarm::JOURNAL_DAMAGED, {{"found", damage}});
     }
-    if (has_vote_in_cluster()) {
+    if (has_vote_in_cluster() && can_be_repaired()) {
         const PartitionKey all =
             loss == JournalLoss::MANIFEST ? ALL_LOGS_UNKNOWN : ALL_LOGS_UNCERTAIN;
         return promises_->mark(fiber, {LogMark{all, true, {}}});
     }
-    if (is_cluster() || loss == JournalLoss::TORN_TAIL) return {};
+    if (can_be_repaired() || loss == JournalLoss::TORN_TAIL) return {};
     if (is_loss_accepted_) return {};
     Result<void> accepted = env_.disk.remove(fiber, ACCEPT_LOSS_FILE_NAME);
     if (!accepted.is(ErrorCode::NOT_FOUND)) return accepted;
@@ -184,7 +184,8 @@ Result<void> NodeStorage::check_before_recovery(Fiber& fiber) {
     if (const auto found = check_->find_missing(fiber, METADATA_DIRECTORY))
         MORTAR_TRY(refuse_unless_accepted(*found));
     // On a single node, on_journal_loss refuses that.
-    if (const auto found = check_->find_missing(fiber, JOURNAL_DIRECTORY); found && is_cluster())
+    if (const auto found = check_->find_missing(fiber, JOURNAL_DIRECTORY);
+        found && can_be_repaired())
         MORTAR_TRY(refuse_unless_accepted(*found));
     const auto found = check_->find_old_journal();
     if (!found) return {};
@@ -198,7 +199,7 @@ Result<void> NodeStorage::check_against_metadata(Fiber& fiber) {
         is_progress_void_ = true;
         if (is_marked || is_metadata_torn_ || metadata_->is_quarantined()) return {};
         // Without end marks, corruption can look the same, and peers repair that.
-        if (journal_.features().block_layout || !is_cluster())
+        if (journal_.features().block_layout || !can_be_repaired())
             MORTAR_TRY(refuse_unless_accepted(*found));
         return mark_metadata(fiber, Sequence(0));
     }
@@ -221,7 +222,7 @@ Result<void> NodeStorage::check_log_ends(Fiber& fiber) {
         if (has_journal_loss_ || promises_->mark_of(key).is_uncertain) continue;
         const std::string found =
             "journal/ or " + partition_folder(key) + " is an old copy: synced records are missing";
-        if (!is_cluster()) return refuse_unless_accepted(found);
+        if (!can_be_repaired()) return refuse_unless_accepted(found);
         env_.log.error("synced_records_missing", {{"found", found}});
         return promises_->mark(fiber, {LogMark{ALL_LOGS_UNCERTAIN, true, {}}});
     }
@@ -300,6 +301,12 @@ Result<void> NodeStorage::close(Fiber& fiber) {
 // The replicas of a blank node count in no election.
 bool NodeStorage::has_vote_in_cluster() const {
     return is_cluster() && !promises_->is_blank();
+}
+
+// The only voter of a cluster is as much alone as a single node.
+bool NodeStorage::can_be_repaired() const {
+    const std::optional<ClusterMembership>& members = promises_->membership();
+    return is_cluster() && (!members || members->voters().size() > 1);
 }
 
 // Other nodes may rely on what this replica has lost. faulty_from: 0 if only the tail is torn.

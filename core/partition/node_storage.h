@@ -30,6 +30,7 @@ inline constexpr const char* ACCEPT_DATA_LOSS_FILE_NAME = "accept-data-loss";
 struct StorageOptions {
     NodeId node_id;
     std::uint16_t member_count = 1;
+    std::optional<ClusterMembership> sole_member = {};  // as in PromiseStore::open
     std::uint32_t metadata_snapshot_records = 0;
     LogOptions log{};
     JournalOptions journal{};
@@ -65,8 +66,9 @@ class NodeStorage {
     const Journal& journal() const { return journal_; }
 
   private:
-    bool is_cluster() const { return options_.member_count > 1; }
+    bool is_cluster() const { return options_.member_count > 1 || options_.sole_member; }
     bool has_vote_in_cluster() const;
+    bool can_be_repaired() const;
     Result<void> mark_metadata(Fiber& fiber, Sequence faulty_from);
     Result<void> check_epoch_is_known() const;
     Result<void> set_aside_old_state(Fiber& fiber);

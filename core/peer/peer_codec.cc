@@ -57,6 +57,10 @@ class Encoder {
         const ByteSpan bytes = as_byte_span(text);
         out_.insert(out_.end(), bytes.begin(), bytes.end());
     }
+    void value(const char*, const ClusterMembership& membership) {
+        ByteWriter writer(out_);
+        write_membership(writer, membership);
+    }
     void bytes(const char* field, ByteSpan borrowed) {
         value(field, static_cast<std::uint32_t>(borrowed.size()));
         blob(field, borrowed, borrowed.size());
@@ -140,6 +144,11 @@ class Decoder {
         text = std::string(as_string_view(take(field, size)));
         for (const char c : text)
             check(field, c > ' ' && c <= '~', "not printable ASCII");
+    }
+    void value(const char* field, ClusterMembership& membership) {
+        std::optional<ClusterMembership> read = read_membership(reader_);
+        check(field, read.has_value(), "not a valid membership");
+        if (read) membership = std::move(*read);
     }
     void bytes(const char* field, ByteSpan& borrowed) {
         std::uint32_t size = 0;
@@ -241,6 +250,7 @@ void fields(V& v, Of<V, Proof>& m) {
     v.value("dialed_node_id", m.dialed_node_id);
     v.one_of("lane", m.lane, Lane::BULK);
     v.value("mac", m.mac);
+    v.tail(m.knows_change, [&v](Of<V, bool>& flag) { v.value("knows_change", flag); });
 }
 template <class V>
 void fields(V& v, Of<V, Identity>& m) {
@@ -290,6 +300,8 @@ void fields(V& v, Of<V, HeartbeatOk>& m) {
         v.value("probe_ms", report.probe_ms);
         v.one_of("resignation", report.resignation, Resignation::SLOW_LINK);
     });
+    if (!m.report) return;
+    v.tail(m.missing_bytes, [&v](Of<V, std::uint64_t>& bytes) { v.value("missing_bytes", bytes); });
 }
 template <class V>
 void fields(V& v, Of<V, Release>& m) {
@@ -329,6 +341,8 @@ void fields(V& v, Of<V, PromiseGiven>& m) {
                 "does not go with the state");
     });
     check_order(v, "copies", m.copies);
+    v.tail(m.membership,
+           [&v](Of<V, ClusterMembership>& members) { v.value("membership", members); });
 }
 
 constexpr std::size_t BASE_BYTES = 4 + 16;
@@ -362,6 +376,15 @@ void fields(V& v, Of<V, Install>& m) {
                [&v](Of<V, std::uint32_t>& size) { v.value("message_bytes", size); });
         v.check("message_bytes", sizes.size() == m.base.size(), "not one for each log of base");
     });
+    if (!m.message_bytes) return;
+    v.tail(m.membership,
+           [&v](Of<V, ClusterMembership>& members) { v.value("membership", members); });
+}
+template <class V>
+void fields(V& v, Of<V, Members>& m) {
+    leader_epoch(v, "installed_epoch", m.installed_epoch);
+    v.value("leader", m.leader);
+    v.value("membership", m.membership);
 }
 template <class V>
 void fields(V& v, Of<V, Offline>& m) {
@@ -612,6 +635,8 @@ std::string_view op_name(Op op) {
             return "SNAPSHOT";
         case Op::SNAPSHOT_REPLY:
             return "SNAPSHOT_REPLY";
+        case Op::MEMBERS:
+            return "MEMBERS";
         case Op::PROBE:
             return "PROBE";
         case Op::PROBE_REPLY:
@@ -673,6 +698,7 @@ MORTAR_PEER_MESSAGE(EpochEnd);
 MORTAR_PEER_MESSAGE(EpochEndReply);
 MORTAR_PEER_MESSAGE(Snapshot);
 MORTAR_PEER_MESSAGE(SnapshotReply);
+MORTAR_PEER_MESSAGE(Members);
 MORTAR_PEER_MESSAGE(Probe);
 MORTAR_PEER_MESSAGE(ProbeReply);
 #undef MORTAR_PEER_MESSAGE

@@ -71,6 +71,8 @@ inline constexpr Op OP_OF<Kafka> = Op::KAFKA;
 template <>
 inline constexpr Op OP_OF<Offline> = Op::OFFLINE;
 template <>
+inline constexpr Op OP_OF<Members> = Op::MEMBERS;
+template <>
 inline constexpr Op OP_OF<Terms> = Op::TERMS;
 template <>
 inline constexpr Op OP_OF<Append> = Op::APPEND;

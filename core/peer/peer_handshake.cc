@@ -146,7 +146,9 @@ Result<HandshakeResult> handshake_dialing(Fiber& fiber, Conn& conn, PeerFrameRea
         return no_common_version(self, fmt::format("{} and above", version));
     if (version < self.version_min)
         return no_common_version(self, fmt::format("{} and below", version));
-    MORTAR_TRY(talk.say(Proof{agreed.dialing, dialed, lane, dialing_mac(self.key, agreed)}));
+    Proof proof{agreed.dialing, dialed, lane, dialing_mac(self.key, agreed)};
+    if (self.knows_change) proof.knows_change = true;
+    MORTAR_TRY(talk.say(proof));
 
     Result<Welcome> heard = talk.hear<Welcome>();
     if (heard.is(ErrorCode::CONNECTION_CLOSED)) {
@@ -196,7 +198,8 @@ Result<HandshakeResult> handshake_accepting(Fiber& fiber, Conn& conn, PeerFrameR
     agreed.dialing = proof.node_id;
     agreed.accepting = proof.dialed_node_id;
     if (!equal_constant_time(proof.mac, dialing_mac(self.key, agreed))) return wrong_key();
-    if (proof.node_id == own || !is_peer(proof.node_id)) {
+    const bool may_be_new = self.knows_change || proof.knows_change.value_or(false);
+    if (proof.node_id == own || !(may_be_new || is_peer(proof.node_id))) {
         return make_error(
             ErrorCode::INVALID_CONFIG,
             fmt::format("it says that it is node {}, which is {}; check node_id and peers there",

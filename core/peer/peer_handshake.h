@@ -28,6 +28,8 @@ struct HandshakeSelf {
     Nonce nonce{};                                 // never used before
     // The other node's, once it has proved the key, even if it belongs to another cluster. An error refuses it. May be null.
     std::function<Result<void>(const Identity&)> on_identity = nullptr;
+    // The members have changed. If either side knows that, a node with the key need not be in peers.
+    bool knows_change = false;
 };
 struct HandshakeResult {
     Lane lane = Lane::CONTROL;

@@ -128,8 +128,14 @@ void PeerLinks::start(std::unique_ptr<Listener> listener, PeerHandler& handler) 
     handler_ = &handler;
     listener_ = std::move(listener);
     fibers_.spawn("peer.accept", [this](Fiber& fiber) { accept_all(fiber); });
-    for (const auto& [node_id, peer] : peers_) {
+    is_running_ = true;
+    start_dialing();
+}
+
+void PeerLinks::start_dialing() {
+    for (auto& [node_id, peer] : peers_) {
         for (const Lane lane : {Lane::CONTROL, Lane::BULK}) {
+            if (peer.addr.empty() || std::exchange(peer.is_dialing[index_of(lane)], true)) continue;
             fibers_.spawn("peer.dial", [this, id = node_id, lane](Fiber& fiber) {
                 dial_forever(fiber, id, lane);
             });
@@ -137,7 +143,33 @@ void PeerLinks::start(std::unique_ptr<Listener> listener, PeerHandler& handler) 
     }
 }
 
+void PeerLinks::set_peers(const std::vector<PeerAddress>& peers) {
+    knows_change_ = true;
+    options_.version_min = std::max(options_.version_min, PEER_VERSION_OF_MEMBERS);
+    for (auto& [node_id, peer] : peers_)
+        peer.addr.clear();
+    for (const PeerAddress& address : peers)
+        peers_[address.node_id].addr = address.addr;
+    for (auto& [node_id, peer] : peers_) {
+        for (auto& lane : peer.slots) {
+            for (const Slot& slot : lane) {
+                if (slot.channel != nullptr) close_if_unwanted(peer, *slot.channel);
+            }
+        }
+    }
+    if (is_running_) start_dialing();
+}
+
+void PeerLinks::close_if_unwanted(const Peer& peer, Channel& channel) const {
+    if (channel.version() < options_.version_min) {
+        channel.close_because("its release cannot follow a change of the members");
+    } else if (channel.is_dialed() && peer.addr.empty()) {
+        channel.close_because("it is no longer a member");
+    }
+}
+
 void PeerLinks::stop(Fiber& fiber) {
+    is_running_ = false;
     if (listener_ != nullptr) listener_->close();
     fibers_.cancel_and_join(fiber);
 }
@@ -169,7 +201,9 @@ void PeerLinks::set_cluster_id(const ClusterId& cluster_id) {
 }
 
 void PeerLinks::disconnect(NodeId node_id) {
-    for (auto& lane : peers_.at(node_id).slots) {
+    const auto found = peers_.find(node_id);
+    if (found == peers_.end()) return;
+    for (auto& lane : found->second.slots) {
         for (const Slot& slot : lane) {
             if (slot.channel != nullptr)
                 slot.channel->close_because("the two nodes name different clusters");
@@ -233,7 +267,7 @@ void PeerLinks::serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn,
         return;
     }
     channel.become(agreed->identity.node_id, false, *agreed);
-    Peer& peer = peers_.at(channel.peer());
+    Peer& peer = peers_[channel.peer()];
     ++peer.visits[index_of(channel.lane())];
     peer.came[index_of(channel.lane())].notify_all();
     (void)serve(fiber, channel, self.identity, agreed->identity);
@@ -254,7 +288,7 @@ void PeerLinks::dial_forever(Fiber& fiber, NodeId node_id, Lane lane) {
     Peer& peer = peers_.at(node_id);
     Duration backoff = BACKOFF_MIN;
     std::string told;
-    while (true) {
+    while (!peer.addr.empty()) {
         const std::uint64_t visits = peer.visits[index_of(lane)];
         MonoTime up_since = NEVER;
         const Result<void> ended = dial_once(fiber, node_id, lane, up_since);
@@ -279,12 +313,14 @@ void PeerLinks::dial_forever(Fiber& fiber, NodeId node_id, Lane lane) {
         if (waited.is(ErrorCode::CANCELLED)) return;
         backoff = waited.ok() ? BACKOFF_MIN : std::min(backoff * 2, BACKOFF_MAX);
     }
+    peer.is_dialing[index_of(lane)] = false;
 }
 
 Result<void> PeerLinks::dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoTime& up_since) {
     Peer& peer = peers_.at(node_id);
+    const std::string address = peer.addr;  // set_peers may change it meanwhile
     const std::shared_ptr<Conn> conn =
-        MORTAR_TRY(env_.net.connect(fiber, peer.addr, deadline_after(env_.clock, CONNECT_TIMEOUT)));
+        MORTAR_TRY(env_.net.connect(fiber, address, deadline_after(env_.clock, CONNECT_TIMEOUT)));
     Channel channel(conn, env_.clock);
     const HandshakeSelf self = handshake_self();
     const HandshakeResult agreed =
@@ -310,6 +346,7 @@ Result<void> PeerLinks::serve(Fiber& fiber, Channel& channel, const Identity& ow
     const bool is_outdated = own.cluster_id != cluster_id && is_of_another(identity, cluster_id);
     MORTAR_SOMETIMES(is_outdated, "peer: the cluster id changes during a handshake");
     if (is_outdated) disconnect(channel.peer());
+    close_if_unwanted(peer, channel);
     Group writing(env_.scheduler);
     writing.spawn("peer.write", [this, &channel](Fiber& writer) { write_frames(writer, channel); });
     handler_->on_channel_up(channel);
@@ -416,6 +453,7 @@ void PeerLinks::write_frames(Fiber& fiber, Channel& channel) {
 
 HandshakeSelf PeerLinks::handshake_self() {
     HandshakeSelf self{options_.key, options_.identity, options_.version_min, draw_nonce()};
+    self.knows_change = knows_change_;
     if (options_.is_unwritten && options_.is_unwritten()) self.identity.is_unwritten = true;
     self.on_identity = [this, own = self.identity](const Identity& other) -> Result<void> {
         if (options_.on_identity) MORTAR_TRY(options_.on_identity(other));

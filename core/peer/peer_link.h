@@ -72,6 +72,9 @@ class PeerLinks : public PeerRoster {
     void set_cluster_id(const ClusterId& cluster_id);
     // Closes all channels of a peer. They are dialed again.
     void disconnect(NodeId node_id);
+    // The members have changed. From now on it dials only these nodes, admits any node that has the key, and refuses releases that
+    // know no such change.
+    void set_peers(const std::vector<PeerAddress>& peers);
 
   private:
     enum class Direction : std::uint8_t { DIALED, ACCEPTED };
@@ -81,7 +84,8 @@ class PeerLinks : public PeerRoster {
         Event freed;
     };
     struct Peer {
-        std::string addr;
+        std::string addr;                  // empty: it is not dialed
+        std::array<bool, 2> is_dialing{};  // by lane
         std::unique_ptr<Identity> identity;
         std::string refusal;
         std::uint16_t warned_version = 0;  // version_max of the peer when it was warned of
@@ -95,6 +99,8 @@ class PeerLinks : public PeerRoster {
     void evict_oldest();
     void serve_accepted(Fiber& fiber, const std::shared_ptr<Conn>& conn, std::uint64_t number);
     void log_refusal(const Conn& conn, std::string reason);
+    void close_if_unwanted(const Peer& peer, Channel& channel) const;
+    void start_dialing();
     void dial_forever(Fiber& fiber, NodeId node_id, Lane lane);
     // When it was up, since when.
     Result<void> dial_once(Fiber& fiber, NodeId node_id, Lane lane, MonoTime& up_since);
@@ -110,7 +116,9 @@ class PeerLinks : public PeerRoster {
 
     Env env_;
     PeerLinksOptions options_;
+    bool knows_change_ = false;
     PeerHandler* handler_ = nullptr;
+    bool is_running_ = false;
     std::unique_ptr<Listener> listener_;
     std::map<NodeId, Peer> peers_;  // without this node
     Rng nonce_rng_;

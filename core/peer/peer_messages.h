@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/cluster_membership.h"
 #include "core/base/ids.h"
 #include "core/env/clock.h"
 #include "core/log/record_bytes.h"
@@ -59,6 +60,8 @@ inline constexpr std::uint16_t PEER_VERSION_OF_PROBES = 7;
 inline constexpr std::uint16_t PEER_VERSION_OF_GIVEN_THROUGH = 7;
 // From this version on, a node puts a topic's salt into its Kafka id (core/meta/id_salt.h).
 inline constexpr std::uint16_t PEER_VERSION_OF_ID_SALTS = 7;
+// From this version on, the members of a cluster can change. An older node would go on counting the configured ones.
+inline constexpr std::uint16_t PEER_VERSION_OF_MEMBERS = 7;
 
 // The version that every node must speak before a cluster is raised to a storage format.
 constexpr std::uint16_t version_of_format(std::uint16_t format) {
@@ -95,6 +98,7 @@ enum class Op : std::uint8_t {
     TERMS = 28,
     KAFKA = 29,
     OFFLINE = 30,
+    MEMBERS = 31,
     APPEND = 32,
     FLUSHED = 33,
     LOG_GAP = 34,
@@ -124,6 +128,8 @@ struct Proof {
     NodeId dialed_node_id;  // whom it means to reach
     Lane lane = Lane::CONTROL;
     Mac mac{};
+    // v7: the members have changed, so the other node may not have heard of this one yet.
+    std::optional<bool> knows_change = {};
 };
 struct Identity {
     NodeId node_id;
@@ -187,6 +193,13 @@ struct Terms {
     bool operator==(const Terms&) const = default;
 };
 
+// v7, from a node that was installed with a membership: in each direction of lane CONTROL, at first and after each installation.
+struct Members {
+    LeaderEpoch installed_epoch;
+    NodeId leader;  // as far as the sender knows; otherwise the sender
+    ClusterMembership membership;
+};
+
 // --- lane CONTROL
 inline constexpr std::uint32_t PROBE_BYTES_MAX = 8u << 20;
 struct LeaderReport {
@@ -226,6 +239,8 @@ struct HeartbeatOk {
     // v5, only after disk: its vote would report a replica that is not intact.
     std::optional<bool> needs_repair = {};
     std::optional<FollowerReport> report = {};  // v7, only after needs_repair
+    // v7, only after report and from a learner: an estimate of what it has yet to fetch.
+    std::optional<std::uint64_t> missing_bytes = {};
 };
 // The leader hands over: promises not to vote are void for its epoch; successor may stand at once.
 struct Release {
@@ -269,6 +284,7 @@ struct PromiseGiven {
     ClusterId cluster_id{};
     bool is_blank = false;           // counts in no majority
     std::vector<CopyReport> copies;  // ascending by log; without an entry: empty and intact
+    std::optional<ClusterMembership> membership = {};  // v7: of installed_epoch, if it has one
 };
 // In INSTALLED and LOG_GAP, where a log ends: it is damaged, or not equal to the leader's. It counts for nothing and nothing
 // more of it is sent, until a LOG_GAP says where it ends.
@@ -292,6 +308,8 @@ struct Install {
     std::optional<std::vector<PartitionKey>> offline = {};
     // v7, only after offline: the average bytes of a message in each log of base, by which a follower judges how far behind it is.
     std::optional<std::vector<std::uint32_t>> message_bytes = {};
+    // v7, only after message_bytes: the members in this epoch, unless they are still the configured ones.
+    std::optional<ClusterMembership> membership = {};
 };
 struct Installed {
     LeaderEpoch leader_epoch;

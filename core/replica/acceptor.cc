@@ -12,7 +12,8 @@ Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& st
                    ReplicatedLogs& logs, CatchUp& catch_up, Election& election,
                    FollowerSide& follower, EpochTracker& epochs, LeaderTracker& tracker,
                    ElectionScheduler& elections, NodeSignal& signal, Leadership& leadership,
-                   const Lineage& lineage, LinkProber& prober, std::function<bool()> needs_repair)
+                   const Lineage& lineage, LinkProber& prober, std::function<bool()> needs_repair,
+                   std::function<std::uint64_t()> missing_bytes)
     : clock_(clock),
       options_(options),
       store_(store),
@@ -27,7 +28,8 @@ Acceptor::Acceptor(Clock& clock, const ReplicaOptions& options, PromiseStore& st
       leadership_(leadership),
       lineage_(lineage),
       prober_(prober),
-      needs_repair_(std::move(needs_repair)) {}
+      needs_repair_(std::move(needs_repair)),
+      missing_bytes_(std::move(missing_bytes)) {}
 
 bool Acceptor::may_vote() const {
     if (leadership_.holds_lease()) return false;
@@ -180,6 +182,7 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
     if (heartbeat.report) {
         response.report = prober_.on_heartbeat(leader, *heartbeat.report);
         response.report->resignation = elections_.resignation();
+        if (!options_.is_voter(options_.self)) response.missing_bytes = missing_bytes_();
     }
     channel.send_message(response);
     if (follower_.follows(heartbeat.leader_epoch))
@@ -215,6 +218,8 @@ Result<bool> Acceptor::accept_install(Fiber& fiber, peer::PeerChannel& channel,
         return make_error(ErrorCode::INVALID_CONFIG, "it leads another cluster");
     }
     if (!epochs_.observe_from(leader, peer::Op::INSTALL, install.leader_epoch)) return false;
+    // This node would take its peers for the members. A refusal would make the leader hold an election.
+    if (store_.is_blank() && !options_.may_found_cluster && !install.membership) return false;
     // Like a blank node, a restored one may have forgotten a promise that it made in that cluster.
     if (store_.is_blank() || (options_.is_restored && install.cluster_id != store_.cluster_id())) {
         const bool began_later = std::ranges::count(install.heard, options_.incarnation) > 0;

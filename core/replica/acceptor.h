@@ -30,7 +30,7 @@ class Acceptor {
              CatchUp& catch_up, Election& election, FollowerSide& follower, EpochTracker& epochs,
              LeaderTracker& tracker, ElectionScheduler& elections, NodeSignal& signal,
              Leadership& leadership, const Lineage& lineage, LinkProber& prober,
-             std::function<bool()> needs_repair);
+             std::function<bool()> needs_repair, std::function<std::uint64_t()> missing_bytes);
 
     // No lease is in force: neither one that this node granted nor its own.
     bool may_vote() const;
@@ -78,6 +78,7 @@ class Acceptor {
     const Lineage& lineage_;
     LinkProber& prober_;
     std::function<bool()> needs_repair_;
+    std::function<std::uint64_t()> missing_bytes_;
     std::optional<RefusedPreVote> refused_pre_vote_;  // the latest, while its channel is up
     std::size_t voting_count_ = 0;
 };

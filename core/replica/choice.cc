@@ -133,9 +133,10 @@ LogObstacle obstacle(PartitionKey log, const Copy& in_the_way, const Copy* best)
 class Chooser {
   public:
     Chooser(std::span<const NodePromise> promises, std::span<const NodeId> configured,
-            std::size_t node_count, NodeId self)
+            std::size_t node_count, std::size_t replica_count, NodeId self)
         : promises_(promises),
           configured_(configured),
+          replica_count_(replica_count),
           majority_(majority_of(node_count)),
           self_(self) {
         MORTAR_ASSERT(!configured.empty());
@@ -294,12 +295,13 @@ class Chooser {
             copies.size() - count(is_whole_or_torn) - closed_count - marked_count;
         return UnusableReplicas{choice_.missing.size() + closed_count, marked_count,
                                 corrupt_count + blank_.size()}
-            .leave_a_complete_one(configured_.size());
+            .leave_a_complete_one(replica_count_);
     }
 
     std::span<const NodePromise> promises_;
     std::span<const NodeId> configured_;
-    std::size_t majority_;  // of the whole cluster
+    std::size_t replica_count_;  // as UnusableReplicas counts them
+    std::size_t majority_;       // of the whole cluster
     NodeId self_;
     std::vector<const NodePromise*> heard_;  // not blank
     std::vector<const NodePromise*> blank_;
@@ -335,7 +337,7 @@ peer::ClusterId newest_cluster(std::span<const NodePromise> promises) {
 
 Choice choose_copies(std::span<const NodePromise> promises, std::span<const NodeId> configured,
                      NodeId self) {
-    return Chooser(promises, configured, configured.size(), self).run();
+    return Chooser(promises, configured, configured.size(), configured.size(), self).run();
 }
 
 Choice choose_among_voters(std::span<const NodePromise> voters, std::size_t node_count,
@@ -343,7 +345,8 @@ Choice choose_among_voters(std::span<const NodePromise> voters, std::size_t node
     std::vector<NodeId> members;
     for (const NodePromise& voter : voters)
         members.push_back(voter.node_id);
-    return Chooser(voters, members, node_count, self).run();
+    // The operator has accepted a loss, so the stricter rule for an even number of voters does not apply.
+    return Chooser(voters, members, node_count, members.size() | 1U, self).run();
 }
 
 }  // namespace mortar

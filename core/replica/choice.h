@@ -87,6 +87,12 @@ constexpr std::size_t majority_of(std::size_t node_count) {
     return node_count / 2 + 1;
 }
 
+// How many voters have confirmed a committed record at least. An even number of voters comes from adding or removing one, and a
+// majority of the earlier ones is only half of them.
+constexpr std::size_t confirming_count_min(std::size_t node_count) {
+    return (node_count + 1) / 2;
+}
+
 // The replicas of one log that an election cannot take.
 struct UnusableReplicas {
     std::size_t unknown_count = 0;  // not heard, or not open
@@ -96,9 +102,11 @@ struct UnusableReplicas {
     // Whether one of the replicas that confirmed a committed record must still be among the others. An uncertain replica may hide
     // the one corruption that the fault budget allows, so one is assumed if none is known.
     bool leave_a_complete_one(std::size_t node_count) const {
-        if (unknown_count == 0 && marked_count + corrupt_count <= 1) return true;
+        // Of two voters, one may hold the only replica.
+        const std::size_t spare_count = node_count == 2 ? 0 : 1;
+        if (unknown_count == 0 && marked_count + corrupt_count <= spare_count) return true;
         return unknown_count + marked_count + std::max<std::size_t>(corrupt_count, 1) <
-               majority_of(node_count);
+               confirming_count_min(node_count);
     }
 };
 

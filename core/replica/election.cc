@@ -101,6 +101,7 @@ peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
     promise.cluster_id = store.cluster_id();
     promise.is_blank = store.is_blank();
     promise.copies = report_copies(logs, store);
+    promise.membership = store.membership();
     return promise;
 }
 
@@ -144,7 +145,8 @@ Result<void> make_all_durable(Fiber& fiber, Env& env, ReplicatedLogs& logs,
 
 Election::Election(Env& env, const ReplicaOptions& options, PromiseStore& store,
                    ReplicatedLogs& logs, peer::PeerRoster* peers, CatchUp& catch_up,
-                   Caretaker& caretaker, const Lineage& lineage, Mutex& moving)
+                   Caretaker& caretaker, const Lineage& lineage, MemberDirectory& members,
+                   Mutex& moving)
     : env_(env),
       options_(options),
       store_(store),
@@ -153,8 +155,9 @@ Election::Election(Env& env, const ReplicaOptions& options, PromiseStore& store,
       catch_up_(catch_up),
       caretaker_(caretaker),
       lineage_(lineage),
+      members_(members),
       moving_(moving),
-      confirmation_(env.clock, peers, options.nodes.size()) {}
+      confirmation_(env.clock, peers, electorate_) {}
 
 template <class Message>
 void Election::ask_all(const Message& message) {
@@ -218,20 +221,26 @@ std::string Election::missing_votes() const {
                        silent.empty() || others.empty() ? "" : ", ", others);
 }
 
-Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
-                                  const std::function<bool()>& may_vote,
-                                  const std::function<void()>& on_majority) {
+Result<ElectionWon> Election::run(
+    Fiber& fiber, LeaderEpoch leader_epoch, const std::function<bool()>& may_vote,
+    const std::function<void(const std::optional<ClusterMembership>&)>& on_majority) {
     ElectionWon won;
     won.leader_epoch = leader_epoch;
     won.heard.push_back(options_.incarnation);
-    for (const NodeId node : options_.nodes) {
-        if (node == options_.self || peers_->channel(node, peer::Lane::CONTROL) == nullptr)
-            continue;
+    for (const NodeId node : members_.peer_ids()) {
+        // A new node that an INSTALL can reach but that was not heard would refuse it, and cause one election after another.
+        const bool gets_install =
+            store_.membership() && peers_->channel(node, peer::Lane::BULK) != nullptr;
+        if (peers_->channel(node, peer::Lane::CONTROL) == nullptr && !gets_install) continue;
         if (const peer::Identity* identity = peers_->identity_of(node))
             won.heard.push_back(identity->incarnation);
     }
     asked_epoch_ = leader_epoch;
+    const std::optional<Proposal> proposal = std::exchange(proposal_, std::nullopt);
     promises_.clear();
+    other_promises_.clear();
+    reconnected_.clear();
+    has_chosen_ = false;
     confirmation_.reset();
     is_refused_ = false;
     has_waited_ = false;
@@ -244,11 +253,14 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     MORTAR_TRY(catch_up_.settle(fiber));
     MORTAR_TRY(still(leader_epoch));
     promises_[options_.self] = own_promise(logs_, store_, leader_epoch);
+    electorate_ = Electorate(options_.nodes, store_.installed_epoch(), store_.membership());
+    asked_ = {options_.nodes.begin(), options_.nodes.end()};
     ask_all(peer::Prepare{leader_epoch});
 
     is_gathering_ = true;
     Result<Choice> collected = collect(fiber, leader_epoch);
     is_gathering_ = false;
+    has_chosen_ = true;
     if (collected.ok() || collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED))
         MORTAR_TRY(confirm_votes(fiber));
     if (collected.is(ErrorCode::UNCLEAN_ELECTION_REJECTED)) {
@@ -259,15 +271,16 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     const Choice choice = MORTAR_TRY(std::move(collected));
     MORTAR_TRY(still(leader_epoch));
     // V6: a majority was heard, this node among it.
-    MORTAR_ASSERT(promises_.size() >= majority_of(options_.nodes.size()));
+    MORTAR_ASSERT(promises_.size() >= electorate_.majority());
     MORTAR_ASSERT(promises_.contains(options_.self) && store_.promised_to() == options_.self);
     MORTAR_TRY(check_closed_are_offline(choice));
     log_votes(leader_epoch, choice);
-    on_majority();
+    won.membership = members_after(choice, proposal);
+    on_majority(won.membership);
     won.cluster_id = choice.cluster_id;
     if (won.cluster_id == peer::ClusterId{}) won.cluster_id = options_.new_cluster_id;
     // To the operator of a cluster that had data this is the only sign that all of it is gone.
-    if (choice.outcome == ChoiceOutcome::FIRST_START && options_.nodes.size() > 1) {
+    if (choice.outcome == ChoiceOutcome::FIRST_START && !options_.is_single()) {
         env_.log.warn("first_start", {{"nodes", std::to_string(options_.nodes.size())},
                                       {"reason", "no node holds anything: a new cluster begins"}});
     }
@@ -276,9 +289,11 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
     const Result<void> durable =
         make_all_durable(fiber, env_, logs_, {won.offline.begin(), won.offline.end()});
     // Alone it serves the other logs meanwhile.
-    if (options_.nodes.size() > 1 || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
+    if (!options_.is_single() || !durable.is(ErrorCode::LOG_CLOSED)) MORTAR_TRY(durable);
     MORTAR_TRY(still(leader_epoch));
-    MORTAR_TRY(store_.install(fiber, leader_epoch, won.cluster_id, options_.is_restored));
+    MORTAR_TRY(
+        store_.install(fiber, leader_epoch, won.cluster_id, options_.is_restored, won.membership));
+    members_.refresh();
     MORTAR_ASSERT(!store_.is_blank() && store_.installed_epoch() == leader_epoch);
     if (options_.forks != nullptr) options_.forks->on_elected(promises_, options_.incarnation);
     if (options_.on_joined) options_.on_joined(won.cluster_id);
@@ -288,6 +303,15 @@ Result<ElectionWon> Election::run(Fiber& fiber, LeaderEpoch leader_epoch,
             won.base[key] = log->end();
     }
     return won;
+}
+
+// Two different steps must never start from the same members, because their majorities need not overlap. So only the leader that
+// has established an epoch may go on from it, and only once.
+std::optional<ClusterMembership> Election::members_after(
+    const Choice& choice, const std::optional<Proposal>& proposal) const {
+    const bool is_next = proposal && proposal->served_in == electorate_.installed_epoch();
+    if (is_next && choice.offline.empty() && !may_force(options_)) return proposal->next;
+    return electorate_.membership();
 }
 
 Result<void> Election::vote_for_self(Fiber& fiber, LeaderEpoch leader_epoch,
@@ -302,11 +326,13 @@ Result<Choice> Election::collect(Fiber& fiber, LeaderEpoch leader_epoch) {
     const MonoTime asked_at = env_.clock.now();
     while (true) {
         MORTAR_TRY(still(leader_epoch));
+        if (!electorate_.contains(options_.self))
+            return make_error(ErrorCode::ELECTION_TIMEOUT, "this node is not among the voters");
         Choice choice = choose();
         const bool is_settled =
             choice.outcome == ChoiceOutcome::CHOSEN || choice.outcome == ChoiceOutcome::FIRST_START;
         if (is_settled && !(choice.relies_on_fault_budget && expects_another_vote())) return choice;
-        const bool all_answered = promises_.size() == options_.nodes.size();
+        const bool all_answered = promises_.size() == electorate_.size();
         const MonoTime deadline =
             asked_at + (is_vote_being_saved() ? SLOW_VOTE_TIMEOUT : ELECTION_TIMEOUT);
         if (!all_answered && env_.clock.now() < deadline) {
@@ -344,7 +370,7 @@ bool Election::is_vote_being_saved() const {
 
 Choice Election::choose() const {
     std::vector<NodePromise> promises;
-    bool is_all_empty = promises_.size() == options_.nodes.size();
+    bool is_all_empty = promises_.size() == electorate_.size();
     for (const auto& [node, given] : promises_) {
         promises.push_back({node, given});
         is_all_empty = is_all_empty && given.copies.empty();
@@ -360,7 +386,7 @@ Choice Election::choose() const {
         return refuse("a voter has records from another restore of the same backup");
     if (options_.forks != nullptr && options_.forks->have_forked(promises_))
         return refuse("the histories of the voters have forked");
-    Choice choice = choose_copies(promises, options_.nodes, options_.self);
+    Choice choice = choose_copies(promises, electorate_.voters(), options_.self);
     if (last_term_) resolve_by_last_term(choice, promises, options_.self, *last_term_);
     std::set<PartitionKey> unusable;
     for (const LogObstacle& obstacle : choice.obstacles) {
@@ -368,16 +394,15 @@ Choice Election::choose() const {
             log != nullptr && (log->stays_closed() || caretaker_.has_lasting_damage(obstacle.log)))
             unusable.insert(obstacle.log);
     }
-    resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
+    resolve_obstacles(choice, promises, electorate_.size(), may_go_offline(), unusable);
     // A further vote may make force needless, or bring a better replica.
-    const bool are_votes_in =
-        promises.size() == options_.nodes.size() ||
-        (has_waited_ && promises.size() >= majority_of(options_.nodes.size()));
+    const bool are_votes_in = promises.size() == electorate_.size() ||
+                              (has_waited_ && promises.size() >= electorate_.majority());
     if (choice.outcome != ChoiceOutcome::CHOSEN && are_votes_in && may_force(options_)) {
-        choice = choose_despite_loss(promises, options_.nodes.size(), options_.self);
+        choice = choose_despite_loss(promises, electorate_.size(), options_.self);
         for (const LogObstacle& obstacle : choice.obstacles)
             unusable.insert(obstacle.log);
-        resolve_obstacles(choice, promises, options_.nodes.size(), may_go_offline(), unusable);
+        resolve_obstacles(choice, promises, electorate_.size(), may_go_offline(), unusable);
         return choice;
     }
     advise_forced_election(choice, promises);
@@ -393,14 +418,16 @@ Choice Election::choose() const {
 // A further vote may save the log. An older release would take it for empty, so a majority must do without such nodes.
 bool Election::may_go_offline() const {
     if (options_.is_single() || expects_another_vote()) return false;
-    return options_.completes_majority(
-        std::ranges::count_if(options_.other_nodes(), [this](NodeId node) {
-            return promises_.contains(node) && knows_offline_logs(*peers_, node);
-        }));
+    const auto knows_them = [this](NodeId node) {
+        return node == options_.self ||
+               (promises_.contains(node) && knows_offline_logs(*peers_, node));
+    };
+    return std::cmp_greater_equal(std::ranges::count_if(electorate_.voters(), knows_them),
+                                  electorate_.majority());
 }
 
 bool Election::expects_another_vote() const {
-    return !has_waited_ && std::ranges::any_of(options_.other_nodes(), [this](NodeId node) {
+    return !has_waited_ && std::ranges::any_of(electorate_.voters(), [this](NodeId node) {
         return !promises_.contains(node) && peers_->channel(node, peer::Lane::CONTROL) != nullptr;
     });
 }
@@ -459,7 +486,7 @@ Result<void> Election::still(LeaderEpoch leader_epoch) const {
 
 // A truncation on any node follows from this choice, so the log says who took part in it and which votes lost.
 void Election::log_votes(LeaderEpoch leader_epoch, const Choice& choice) const {
-    if (options_.nodes.size() == 1) return;
+    if (options_.is_single()) return;
     const std::string leader_epoch_text = std::to_string(leader_epoch.value);
     std::string voters;
     for (const auto& [node, given] : promises_) {
@@ -567,7 +594,7 @@ Result<void> Election::take_metadata(Fiber& fiber, const Choice& choice, Electio
     logs_.find(METADATA_LOG)->advance_commit(won.metadata_commit_seq);
     Result<void> opened = logs_.wait_for_catalog(fiber);
     // No other node can lead instead.
-    while (options_.nodes.size() == 1 && opened.is(ErrorCode::READ_ONLY_DEGRADED))
+    while (options_.is_single() && opened.is(ErrorCode::READ_ONLY_DEGRADED))
         opened = logs_.wait_for_catalog(fiber);
     return opened;
 }
@@ -605,7 +632,7 @@ Result<void> Election::prepare_to_serve(Fiber& caller, LeaderEpoch leader_epoch,
         if (logs_.find(key) == nullptr) return {};
         MORTAR_TRY(bring_online(fiber, key));
         // Commits stop at the ends of batches, so nobody has acknowledged or read it. A single node does this as it opens a log.
-        if (ReplicatedLog* log = logs_.find(key); log != nullptr && options_.nodes.size() > 1)
+        if (ReplicatedLog* log = logs_.find(key); log != nullptr && !options_.is_single())
             MORTAR_TRY(log->drop_incomplete_batch(fiber));
         return {};
     };
@@ -632,7 +659,7 @@ Result<void> Election::take_copy(Fiber& fiber, LeaderEpoch leader_epoch, Partiti
 // Followers would install that end and confirm it, and it would be committed without this node's copy.
 Result<void> Election::check_open() const {
     // Alone there is nobody else to lead, and nobody who installs its end.
-    if (options_.nodes.size() == 1) return {};
+    if (options_.is_single()) return {};
     for (const PartitionKey key : logs_.keys()) {
         const ReplicatedLog* log = logs_.find(key);
         // Only this node knows that waiting is futile, so it stands in order to take the log offline.
@@ -646,7 +673,7 @@ Result<void> Election::check_open() const {
 
 // Closed, or opened again with another end, it is not the copy that was chosen.
 Result<void> Election::keep_own_copy(const LogChoice& chosen) const {
-    if (options_.nodes.size() == 1) return {};
+    if (options_.is_single()) return {};
     const ReplicatedLog* log = logs_.find(chosen.log);
     if (log == nullptr) return {};
     if (log->faulty_from())
@@ -661,7 +688,7 @@ Result<void> Election::keep_own_copy(const LogChoice& chosen) const {
 void Election::ask_again(NodeId node) {
     // This node's own vote is there once it is durable.
     if (!is_gathering_ || !promises_.contains(options_.self) || promises_.contains(node)) return;
-    if (confirmation_.has_begun()) return;
+    if (confirmation_.has_begun() || !electorate_.contains(node)) return;
     if (peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL))
         channel->send_message(peer::Prepare{asked_epoch_});
 }
@@ -674,8 +701,24 @@ void Election::on_pre_vote_reply(NodeId node, const peer::PreVoteReply& reply) {
 
 void Election::on_promise(NodeId node, peer::PromiseGiven promise) {
     if (promise.leader_epoch != asked_epoch_ || confirmation_.has_begun()) return;
-    promises_[node] = std::move(promise);
+    if (!has_chosen_) follow_electorate(promise);
+    reconnected_.erase(node);
+    (electorate_.contains(node) ? promises_ : other_promises_)[node] = std::move(promise);
     changed_.notify_all();
+}
+
+void Election::follow_electorate(const peer::PromiseGiven& promise) {
+    electorate_.on_promise(promise);
+    if (!electorate_.membership()) return;
+    other_promises_.merge(promises_);
+    for (const NodeId node : std::exchange(reconnected_, {}))
+        other_promises_.erase(node);
+    for (const NodeId node : electorate_.voters()) {
+        promises_.insert(other_promises_.extract(node));
+        peer::PeerChannel* channel = peers_->channel(node, peer::Lane::CONTROL);
+        if (channel != nullptr && asked_.insert(node).second)
+            channel->send_message(peer::Prepare{asked_epoch_});
+    }
 }
 
 void Election::on_refused(NodeId node, LeaderEpoch promised_epoch) {
@@ -686,6 +729,7 @@ void Election::on_refused(NodeId node, LeaderEpoch promised_epoch) {
 void Election::on_connection_lost(NodeId node) {
     // Its vote can no longer be confirmed.
     if (confirmation_.is_needed() && !confirmation_.has_begun()) promises_.erase(node);
+    reconnected_.insert(node);
     confirmation_.on_connection_lost(node);
     on_voter_lost(node);
 }

@@ -29,11 +29,12 @@
 #include "core/replica/caretaker.h"
 #include "core/replica/catch_up.h"
 #include "core/replica/choice.h"
-#include "core/replica/flow_limits.h"
-#include "core/replica/fork_guard.h"
+#include "core/replica/electorate.h"
 #include "core/replica/last_term.h"
 #include "core/replica/lineage.h"
+#include "core/replica/member_directory.h"
 #include "core/replica/promise.h"
+#include "core/replica/replica_options.h"
 #include "core/replica/vote_confirmation.h"
 
 namespace mortar {
@@ -45,50 +46,6 @@ inline constexpr Duration SLOW_VOTE_TIMEOUT = seconds(5);
 // A candidate that is still fetching after this long gives way to a voter that lacks much less.
 inline constexpr Duration FETCH_PATIENCE = milliseconds(100);
 inline constexpr std::size_t DURABLE_FIBERS_MAX = 8;  // logs that are made durable at one time
-
-struct ReplicaOptions {
-    NodeId self;
-    std::vector<NodeId> nodes;         // all configured, ascending; one, three or five
-    std::vector<NodeId> priority;      // of who leads, all of nodes
-    peer::ClusterId new_cluster_id{};  // should this node be the first to lead
-    std::uint64_t incarnation = 0;
-    CareOptions care;
-    // This node belongs to that cluster, or with a zero id to none: for handshakes from now on.
-    std::function<void(const peer::ClusterId&)> on_joined;
-    // The health of this node's disk. Null: it is not watched.
-    std::function<peer::DiskReport()> disk = nullptr;
-    // Whether that node has the same priority list. Null: all do.
-    std::function<bool(NodeId)> shares_priority = nullptr;
-    FlowLimits flow = {};
-    // Asks for on_space_sampled sooner than usual. May be null.
-    std::function<void()> sample_space = nullptr;
-    // The data directory was made from an archive.
-    bool is_restored = false;
-    // Closes the channels to a node of another cluster. May be null.
-    std::function<void(NodeId)> disconnect = nullptr;
-    ForkGuard* forks = nullptr;          // may be null
-    AwaitFormat await_format = nullptr;  // may be null
-
-    bool is_single() const { return nodes.size() == 1; }
-    std::size_t majority() const { return majority_of(nodes.size()); }
-    // Whether so many of the other nodes make a majority together with this one.
-    bool completes_majority(std::ptrdiff_t peer_count) const {
-        return std::cmp_greater_equal(peer_count + 1, majority());
-    }
-    // Whether so many of the other nodes are a majority without this one.
-    bool is_majority(std::ptrdiff_t peer_count) const {
-        return std::cmp_greater_equal(peer_count, majority());
-    }
-    // The position in priority; lower is preferred.
-    std::size_t rank_of(NodeId node) const {
-        return static_cast<std::size_t>(std::ranges::find(priority, node) - priority.begin());
-    }
-    std::vector<NodeId> other_nodes() const {
-        std::vector<NodeId> others = nodes;
-        std::erase(others, self);
-        return others;
-    }
-};
 
 // What an election is told of this node and its logs, once leader_epoch is promised and the logs do not grow.
 peer::PromiseGiven own_promise(ReplicatedLogs& logs, const PromiseStore& store,
@@ -104,6 +61,8 @@ struct ElectionWon {
     std::vector<std::uint64_t> heard;     // incarnations that were connected when it began
     std::map<PartitionKey, LogEnd> base;  // of all logs that are not empty or offline
     std::vector<PartitionKey> offline;    // ascending
+    std::optional<ClusterMembership>
+        membership;  // in this epoch; nothing for the configured members
 };
 
 class Election {
@@ -111,7 +70,7 @@ class Election {
     // peers: none in a cluster of one. moving: held by who makes logs equal to a copy.
     Election(Env& env, const ReplicaOptions& options, PromiseStore& store, ReplicatedLogs& logs,
              peer::PeerRoster* peers, CatchUp& catch_up, Caretaker& caretaker,
-             const Lineage& lineage, Mutex& moving);
+             const Lineage& lineage, MemberDirectory& members, Mutex& moving);
 
     // LOG_CLOSED: this node cannot lead now, and does not stand.
     Result<void> check_open() const;
@@ -122,12 +81,16 @@ class Election {
     std::optional<NodeId> successor() const { return successor_; }
     // may_vote: this node for itself. on_majority: promises came in; from here on the followers must hear this node as a
     // leader.
-    Result<ElectionWon> run(Fiber& fiber, LeaderEpoch leader_epoch,
-                            const std::function<bool()>& may_vote,
-                            const std::function<void()>& on_majority);
+    Result<ElectionWon> run(
+        Fiber& fiber, LeaderEpoch leader_epoch, const std::function<bool()>& may_vote,
+        const std::function<void(const std::optional<ClusterMembership>&)>& on_majority);
 
     // This node has led that term, and has stepped down.
     void set_last_term(LastTerm term) { last_term_ = std::move(term); }
+    // The next run installs these members, if no voter has been installed after the epoch that this node has just served in.
+    void propose(LeaderEpoch served_in, ClusterMembership next) {
+        proposal_ = {served_in, std::move(next)};
+    }
 
     // In run, until the votes are in.
     bool is_gathering() const { return is_gathering_; }
@@ -146,8 +109,16 @@ class Election {
     void wake() { changed_.notify_all(); }
 
   private:
+    struct Proposal {
+        LeaderEpoch served_in;
+        ClusterMembership next;
+    };
+
     template <class Message>
     void ask_all(const Message& message);
+    void follow_electorate(const peer::PromiseGiven& promise);
+    std::optional<ClusterMembership> members_after(const Choice& choice,
+                                                   const std::optional<Proposal>& proposal) const;
     Result<void> vote_for_self(Fiber& fiber, LeaderEpoch leader_epoch,
                                const std::function<bool()>& may_vote);
     Result<Choice> collect(Fiber& fiber, LeaderEpoch leader_epoch);
@@ -180,10 +151,18 @@ class Election {
     CatchUp& catch_up_;
     Caretaker& caretaker_;
     const Lineage& lineage_;
+    MemberDirectory& members_;
     Mutex& moving_;
     LeaderEpoch asked_epoch_;
     std::map<NodeId, peer::PreVoteReply> votes_;
-    std::map<NodeId, peer::PromiseGiven> promises_;
+    Electorate electorate_;
+    bool has_chosen_ = false;                        // the electorate stays as it is
+    std::map<NodeId, peer::PromiseGiven> promises_;  // of the electorate
+    std::map<NodeId, peer::PromiseGiven>
+        other_promises_;  // of nodes that were asked before it changed
+    std::set<NodeId> asked_;
+    std::set<NodeId> reconnected_;  // their connection was lost after they had voted
+    std::optional<Proposal> proposal_;
     VoteConfirmation confirmation_;
     bool is_refused_ = false;
     bool has_waited_ = false;  // for all votes that can be expected

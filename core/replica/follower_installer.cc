@@ -49,7 +49,8 @@ FollowerInstaller::FollowerInstaller(Env& env, const ReplicaOptions& options, Pr
                                      ReplicatedLogs& logs, PeerRequests* requests,
                                      CatchUp& catch_up, Caretaker& caretaker,
                                      FollowerSide& follower, LogRepair& repair,
-                                     const LeaderTracker& tracker, Mutex& reconciling)
+                                     const LeaderTracker& tracker, MemberDirectory& members,
+                                     Mutex& reconciling)
     : env_(env),
       options_(options),
       store_(store),
@@ -60,6 +61,7 @@ FollowerInstaller::FollowerInstaller(Env& env, const ReplicaOptions& options, Pr
       follower_(follower),
       repair_(repair),
       tracker_(tracker),
+      members_(members),
       reconciling_(reconciling),
       fibers_(env.scheduler) {}
 
@@ -174,7 +176,9 @@ Result<void> FollowerInstaller::reconcile_all(Fiber& fiber, NodeId leader,
         return reconciled;
     }
     MORTAR_TRY(catch_up_.still(leader_epoch));
-    MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id, options_.is_restored));
+    MORTAR_TRY(store_.install(fiber, leader_epoch, install.cluster_id, options_.is_restored,
+                              install.membership));
+    members_.refresh();
     MORTAR_ASSERT(!store_.is_blank() && store_.installed_epoch() == leader_epoch);
     repair_.set_excluded(std::move(excluded));
     if (options_.forks != nullptr) options_.forks->on_installed();
@@ -285,14 +289,24 @@ bool FollowerInstaller::may_use_reserve_soon() const {
 
 // The marks also name the logs that were postponed before a restart.
 void FollowerInstaller::resume_backlog(const peer::Install& install) {
+    backlog_.reset();
     if (repair_.excluded().empty()) return;
-    const BacklogEstimate estimate(install);
+    const BacklogEstimate& estimate = backlog_.emplace(install);
     for (const PartitionKey key : repair_.excluded()) {
         const ReplicatedLog* log = logs_.find(key);
         if (log != nullptr && !log->is_offline() &&
             is_offline_mark(store_.mark_of(key).faulty_from))
             caretaker_.on_behind(key, estimate.missing_bytes(*log));
     }
+}
+
+std::uint64_t FollowerInstaller::missing_bytes() const {
+    if (!backlog_) return 0;
+    std::uint64_t bytes = 0;
+    for (const PartitionKey key : repair_.excluded()) {
+        if (const ReplicatedLog* log = logs_.find(key)) bytes += backlog_->missing_bytes(*log);
+    }
+    return bytes;
 }
 
 // Their marks say that they took no part in this installation. The Caretaker reconciles each once it opens.

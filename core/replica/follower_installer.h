@@ -17,6 +17,7 @@
 #include "core/fiber/group.h"
 #include "core/fiber/mutex.h"
 #include "core/peer/peer_channel.h"
+#include "core/replica/backlog_estimate.h"
 #include "core/replica/election.h"
 #include "core/replica/follower.h"
 #include "core/replica/leader_tracker.h"
@@ -30,7 +31,7 @@ class FollowerInstaller {
     FollowerInstaller(Env& env, const ReplicaOptions& options, PromiseStore& store,
                       ReplicatedLogs& logs, PeerRequests* requests, CatchUp& catch_up,
                       Caretaker& caretaker, FollowerSide& follower, LogRepair& repair,
-                      const LeaderTracker& tracker, Mutex& reconciling);
+                      const LeaderTracker& tracker, MemberDirectory& members, Mutex& reconciling);
 
     // The node has promised the epoch of this INSTALL to that leader.
     void on_install(NodeId leader, const peer::Install& install);
@@ -39,6 +40,8 @@ class FollowerInstaller {
     void on_channel_down(const peer::PeerChannel& channel);
     // Why the last attempt of the installation in progress failed.
     const std::optional<Error>& last_error() const { return last_error_; }
+    // An estimate of what the logs that the last installation has postponed still lack.
+    std::uint64_t missing_bytes() const;
     void close(Fiber& fiber) { fibers_.cancel_and_join(fiber); }
 
   private:
@@ -78,11 +81,13 @@ class FollowerInstaller {
     FollowerSide& follower_;
     LogRepair& repair_;
     const LeaderTracker& tracker_;
+    MemberDirectory& members_;
     Mutex& reconciling_;
 
     std::map<NodeId, peer::PeerChannel*> channels_;
     std::optional<LeaderEpoch> in_progress_;
     std::optional<Error> last_error_;
+    std::optional<BacklogEstimate> backlog_;
     Group fibers_;
 };
 

@@ -114,6 +114,7 @@ void ForkGuard::review(NodeId node, Peer& peer) {
         refuse(node, peer,
                "the others have continued without this node after `mortarmq cluster force-leader`, "
                "and it may hold messages that they lack");
+        left_behind_ = peer.refusal;
     } else if (store_.is_blank() && own_.cluster_id != peer.history.cluster_id &&
                has_established(own_) && !peer.history.terms.empty()) {
         MORTAR_SOMETIMES(true, "terms: a blank node holds the data of another cluster");

@@ -49,6 +49,8 @@ class ForkGuard {
     // An operator has permitted this node a forced election (forced_election.h), and no term has been established since.
     bool may_force(NodeId self) const;
     LeaderEpoch last_forced_epoch() const;
+    // Set once a peer has shown that a forced election went on without this node. It must then lead no more.
+    const std::optional<Error>& left_behind() const { return left_behind_; }
     // These follow PromiseStore::install.
     void on_elected(const Votes& votes, std::uint64_t incarnation);
     void on_installed();
@@ -74,6 +76,7 @@ class ForkGuard {
     peer::Terms own_;
     peer::Terms saved_;
     std::map<NodeId, Peer> peers_;
+    std::optional<Error> left_behind_;
     Event changed_;
     Mutex saving_;
 };

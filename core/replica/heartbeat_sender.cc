@@ -7,7 +7,8 @@
 namespace mortar {
 
 HeartbeatSender::HeartbeatSender(Env& env, peer::PeerRoster* peers, ReplicatedLogs& logs,
-                                 LeaderEpoch leader_epoch, std::vector<NodeId> followers)
+                                 LeaderEpoch leader_epoch, std::vector<NodeId> followers,
+                                 const std::vector<NodeId>& learners)
     : env_(env),
       peers_(peers),
       logs_(logs),
@@ -15,6 +16,7 @@ HeartbeatSender::HeartbeatSender(Env& env, peer::PeerRoster* peers, ReplicatedLo
       followers_(std::move(followers)),
       lease_(leader_epoch, followers_),
       fibers_(env.scheduler) {
+    followers_.insert(followers_.end(), learners.begin(), learners.end());
     MORTAR_ASSERT(peers_ != nullptr || followers_.empty());
 }
 

@@ -30,9 +30,10 @@ class HeartbeatSender {
         virtual void on_tick() = 0;
     };
 
-    // peers: null if there are no followers.
+    // peers: null if there are no followers. Learners get heartbeats too, but the lease does not rest on them.
     HeartbeatSender(Env& env, peer::PeerRoster* peers, ReplicatedLogs& logs,
-                    LeaderEpoch leader_epoch, std::vector<NodeId> followers);
+                    LeaderEpoch leader_epoch, std::vector<NodeId> followers,
+                    const std::vector<NodeId>& learners);
 
     // is_stuck: this node cannot finish its election. It then lets the lease end, so that the others can elect a leader.
     void start(std::function<bool()> is_stuck);

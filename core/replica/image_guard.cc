@@ -56,6 +56,13 @@ void ImageGuard::run(Fiber& fiber) {
     }
 }
 
+void ImageGuard::set_peers(std::vector<NodeId> peers) {
+    options_.peers = std::move(peers);
+    std::erase_if(heard_, [this](const auto& each) {
+        return std::ranges::count(options_.peers, each.first) == 0;
+    });
+}
+
 bool ImageGuard::is_working() {
     const std::optional<LeaderEpoch> working = options_.working_epoch();
     if (working) worked_in_ = working;

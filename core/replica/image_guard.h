@@ -43,6 +43,8 @@ class ImageGuard final : public peer::PeerHandler {
     Result<void> load(Fiber& fiber);
     // Until it is cancelled.
     void run(Fiber& fiber);
+    // The members have changed. What it has heard of other nodes is forgotten.
+    void set_peers(std::vector<NodeId> peers);
     // OUTDATED_DISK, once a peer has shown that.
     const std::optional<Error>& verdict() const { return verdict_; }
 

@@ -1,6 +1,7 @@
 #include "core/replica/leader.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "core/base/assert.h"
@@ -20,9 +21,11 @@ Leader::Leader(Env& env, peer::PeerRoster* peers, ReplicatedLogs& logs, Term ter
       on_out_of_reach_(std::move(on_out_of_reach)),
       fibers_(env.scheduler) {
     MORTAR_ASSERT(peers_ != nullptr || term_.followers.empty());
-    for (const NodeId node : term_.followers) {
-        followers_.push_back(std::make_unique<Follower>());
-        followers_.back()->node_id = node;
+    for (const std::vector<NodeId>* nodes : {&term_.followers, &term_.learners}) {
+        for (const NodeId node : *nodes) {
+            followers_.push_back(std::make_unique<Follower>());
+            followers_.back()->node_id = node;
+        }
     }
 }
 
@@ -100,9 +103,9 @@ void Leader::update_commit(ReplicatedLog& log) {
     if (!in_office_ || log.is_offline()) return;
     const LogState& state = state_of(log.key());
     // A damaged copy confirms nothing; alone there is no other one.
-    const bool counts_itself = followers_.empty() || !log.faulty_from().has_value();
+    const bool counts_itself = voting_count() == 0 || !log.faulty_from().has_value();
     std::vector<Sequence> flushed{counts_itself ? log.flushed() : Sequence(0)};
-    for (std::size_t i = 0; i < followers_.size(); ++i) {
+    for (std::size_t i = 0; i < voting_count(); ++i) {
         flushed.push_back(followers_[i]->is_installed ? state.progress[i].flushed : Sequence(0));
     }
     const std::size_t majority_place = flushed.size() / 2;
@@ -416,13 +419,13 @@ void Leader::repeat_commits(std::size_t index, peer::OutAppend& append) const {
 std::uint64_t Leader::in_sync_bytes() const {
     std::uint64_t most = 0;
     std::size_t in_sync_count = 0;
-    for (const auto& follower : followers_) {
+    for (const auto& follower : std::span(followers_).first(voting_count())) {
         if (follower->in_sync_since == NEVER) continue;
         ++in_sync_count;
         most = std::max(most, follower->confirmed_bytes);
     }
     // With fewer, commits wait for a follower that is behind.
-    return in_sync_count >= (followers_.size() + 1) / 2 ? most : 0;
+    return in_sync_count >= (voting_count() + 1) / 2 ? most : 0;
 }
 
 void Leader::keep_to_rate(Follower& follower, std::size_t bytes) {
@@ -617,28 +620,28 @@ void Leader::tell_lag(Follower& follower) {
 // --- what others ask
 
 std::size_t Leader::installed_count() const {
-    return 1 + static_cast<std::size_t>(
-                   std::count_if(followers_.begin(), followers_.end(),
-                                 [](const auto& follower) { return follower->is_installed; }));
+    return 1 + static_cast<std::size_t>(std::ranges::count_if(
+                   std::span(followers_).first(voting_count()),
+                   [](const auto& follower) { return follower->is_installed; }));
 }
 
 bool Leader::is_majority_installed() const {
-    return installed_count() > (followers_.size() + 1) / 2;
+    return installed_count() > (voting_count() + 1) / 2;
 }
 
 bool Leader::can_commit(const ReplicatedLog& log) const {
     const auto state = states_.find(log.key());
     std::size_t count = log.faulty_from().has_value() ? 0 : 1;
-    for (std::size_t i = 0; i < followers_.size(); ++i) {
+    for (std::size_t i = 0; i < voting_count(); ++i) {
         const bool takes = state == states_.end() || !state->second.progress[i].takes_nothing;
         if (followers_[i]->is_installed && takes) ++count;
     }
-    return count > (followers_.size() + 1) / 2;
+    return count > (voting_count() + 1) / 2;
 }
 
-std::vector<FollowerStatus> Leader::followers() const {
+std::vector<FollowerStatus> Leader::statuses(std::size_t first, std::size_t end) const {
     std::vector<FollowerStatus> all;
-    for (const auto& follower : followers_) {
+    for (const auto& follower : std::span(followers_).subspan(first, end - first)) {
         FollowerStatus status;
         status.node_id = follower->node_id;
         status.is_connected = peers_->channel(follower->node_id, peer::Lane::BULK) != nullptr;
@@ -664,14 +667,14 @@ bool Leader::is_only_here(PartitionKey key, Sequence sequence) const {
     const auto state = states_.find(key);
     if (state == states_.end()) return false;
     std::size_t lacking_count = 0;
-    for (std::size_t i = 0; i < followers_.size(); ++i) {
+    for (std::size_t i = 0; i < voting_count(); ++i) {
         const Progress& progress = state->second.progress[i];
         if (!followers_[i]->is_installed || progress.takes_nothing) continue;
         if (progress.sent >= sequence) return false;
         ++lacking_count;
     }
     // If a majority lacks it, it is not committed, and they can elect a leader without it.
-    return followers_.empty() || lacking_count > (followers_.size() + 1) / 2;
+    return voting_count() == 0 || lacking_count > (voting_count() + 1) / 2;
 }
 
 bool Leader::is_awaited(PartitionKey key, Sequence sequence) const {

@@ -41,9 +41,10 @@ inline constexpr Duration SOFT_GAP_TIME = seconds(1);
 
 struct Term {
     LeaderEpoch leader_epoch;
-    std::vector<NodeId> followers;        // every other configured node
+    std::vector<NodeId> followers;        // every other voter
     std::map<PartitionKey, LogEnd> base;  // as of taking office; absent = empty
     FlowLimits flow = {};
+    std::vector<NodeId> learners = {};  // they get the same records, and count for nothing
 };
 
 struct FollowerStatus {
@@ -92,7 +93,10 @@ class Leader {
     bool can_commit(const ReplicatedLog& log) const;
     // The latest commit of anything; 0 before the first.
     MonoTime last_commit_at() const { return last_commit_at_; }
-    std::vector<FollowerStatus> followers() const;
+    std::vector<FollowerStatus> followers() const { return statuses(0, voting_count()); }
+    std::vector<FollowerStatus> learners() const {
+        return statuses(voting_count(), followers_.size());
+    }
     // Everything appended here is confirmed by this follower.
     bool has_all(NodeId node) const;
     // All followers take this log, and none has been sent this record.
@@ -154,6 +158,9 @@ class Leader {
         std::uint64_t in_sync_bytes;  // confirmed by the followers in sync, the most of one
     };
 
+    // followers_ begins with so many voters, and goes on with the learners.
+    std::size_t voting_count() const { return term_.followers.size(); }
+    std::vector<FollowerStatus> statuses(std::size_t first, std::size_t end) const;
     // Of a node that is no follower: followers_.size().
     std::size_t index_of(NodeId node) const;
     // This node and what is installed.

@@ -24,6 +24,16 @@ std::uint32_t average_message_bytes(const ReplicatedLog* log) {
         std::clamp<std::uint64_t>(log->size_bytes() / count, 1, UINT32_MAX));
 }
 
+// The memory for the followers' windows was set aside for the configured nodes.
+FlowLimits shared_flow(const ReplicaOptions& options) {
+    const std::size_t budgeted = std::max<std::size_t>(options.configured.members.size(), 3) - 1;
+    const std::size_t actual = options.nodes.size() + options.learners.size() - 1;
+    FlowLimits flow = options.flow;
+    if (options.is_clustered && actual > budgeted)
+        flow.in_flight_bytes = flow.in_flight_bytes * budgeted / actual;
+    return flow;
+}
+
 }  // namespace
 
 Error no_follower_error() {
@@ -39,7 +49,8 @@ Error lease_expired_error() {
 LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                        peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                        ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-                       ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats,
+                       const MemberDirectory& members, ElectionWon won,
+                       std::unique_ptr<HeartbeatSender> heartbeats,
                        std::function<bool()> needs_repair)
     : env_(env),
       options_(options),
@@ -50,11 +61,13 @@ LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& 
       elections_(elections),
       tracker_(tracker),
       signal_(signal),
+      members_(members),
       needs_repair_(std::move(needs_repair)),
       won_(std::move(won)),
       heartbeats_(std::move(heartbeats)),
       replication_(env, peers, logs,
-                   Term{won_.leader_epoch, options.other_nodes(), won_.base, options.flow},
+                   Term{won_.leader_epoch, options.other_nodes(), won_.base, shared_flow(options),
+                        options.learners},
                    [this](NodeId node) { send_install(node); }),
       stalls_(env.clock, logs, replication_),
       slow_link_(peers, std::max(options.flow.fetch_bytes / 16, 1U), env.clock.now()),
@@ -74,6 +87,8 @@ void LeaderRole::start() {
     MORTAR_ASSERT(phase_ == Phase::INSTALLING);
     replication_.start();
     for (const NodeId node : replication_.term().followers)
+        send_install(node);
+    for (const NodeId node : replication_.term().learners)
         send_install(node);
 }
 
@@ -171,6 +186,8 @@ Result<void> LeaderRole::serve(Fiber& fiber) {
             MORTAR_TRY(resign(fiber));
         } else if (request == Request::LEAVE_SLOW_LINK) {
             MORTAR_TRY(leave_slow_link(fiber));
+        } else if (next_members_) {
+            MORTAR_TRY(elect_next_members(fiber));
         } else if (request == Request::HAND_OVER) {
             if (const auto successor = succession_.preferred_successor())
                 MORTAR_TRY(hand_over(fiber, successor));
@@ -330,6 +347,7 @@ void LeaderRole::on_tick() {
     watch_links();
     watch_link_speed();
     watch_lease();
+    watch_members();
 }
 
 void LeaderRole::report_follower_space() {
@@ -398,12 +416,13 @@ peer::LeaderReport LeaderRole::take_report() {
 }
 
 // Empty if it has none.
-std::string LeaderRole::weakness_of(const FollowerStatus& follower) const {
+std::string LeaderRole::weakness_of(const FollowerStatus& follower, bool needs_good_disk) const {
     const auto answered = answered_at_.find(follower.node_id);
     if (!follower.is_connected) return "is not connected to the leader";
     if (answered == answered_at_.end() || env_.clock.now() >= answered->second + LEASE)
         return "does not answer the leader";
-    if (const std::string_view trouble = disks_.trouble_of(follower.node_id); !trouble.empty())
+    if (const std::string_view trouble = disks_.trouble_of(follower.node_id);
+        !trouble.empty() && needs_good_disk)
         return "has a " + std::string(trouble) + " disk";
     // A follower that has just returned counts as in sync until what it lacks is a second old.
     const bool keeps_up =
@@ -481,7 +500,7 @@ bool LeaderRole::is_writable() const {
 
 void LeaderRole::send_install(NodeId node) {
     peer::PeerChannel* channel = peers_->channel(node, peer::Lane::BULK);
-    if (channel == nullptr || !is_leading()) return;
+    if (channel == nullptr || !is_leading() || !options_.is_member(node)) return;
     peer::Install install;
     if (!won_.offline.empty()) {
         // It would take an offline log for empty, and truncate its replica.
@@ -505,6 +524,7 @@ void LeaderRole::send_install(NodeId node) {
         install.message_bytes.emplace();
         for (const peer::InstallBase& each : install.base)
             install.message_bytes->push_back(average_message_bytes(logs_.find(each.log)));
+        install.membership = won_.membership;
     }
     channel->send_message(install);
 }
@@ -520,6 +540,10 @@ void LeaderRole::on_heartbeat_ok(NodeId node, const peer::HeartbeatOk& response)
     answered_at_[node] = now;
     if (response.disk) disks_.on_report(node, *response.disk, now);
     replication_.on_repair_state(node, response.needs_repair.value_or(false));
+    if (!options_.is_voter(node)) {
+        missing_bytes_[node] = response.missing_bytes.value_or(0);
+        return;
+    }
     const peer::FollowerReport report = response.report.value_or(peer::FollowerReport{});
     slow_link_.on_report(node, report, now);
     succession_.on_report(node, report.resignation);

@@ -24,6 +24,7 @@
 #include "core/replica/leader_tracker.h"
 #include "core/replica/leadership.h"
 #include "core/replica/link_watch.h"
+#include "core/replica/member_changes.h"
 #include "core/replica/node_signal.h"
 #include "core/replica/slow_link_watch.h"
 #include "core/replica/stall_detector.h"
@@ -45,8 +46,8 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-               ElectionWon won, std::unique_ptr<HeartbeatSender> heartbeats,
-               std::function<bool()> needs_repair);
+               const MemberDirectory& members, ElectionWon won,
+               std::unique_ptr<HeartbeatSender> heartbeats, std::function<bool()> needs_repair);
 
     // Sends INSTALL to the followers.
     void start();
@@ -71,6 +72,11 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     // ReplicaNode::request_transfer describes it.
     Result<NodeId> request_transfer(std::optional<NodeId> successor);
     void on_repair_failed(PartitionKey key);
+    // ReplicaNode's functions of the same names describe them.
+    Result<void> change_members(const MembershipChange& change);
+    MembershipReport report_members() const;
+    // The members that this leader has ended its term for, so that the next election installs them.
+    const std::optional<ClusterMembership>& next_members() const { return next_members_; }
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
@@ -133,10 +139,13 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void watch_links();
     void watch_lease();
     void watch_link_speed();
+    void watch_members();
+    MemberProblems member_problems() const;
+    Result<void> elect_next_members(Fiber& fiber);
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);
     bool can_followers_elect() const;
-    std::string weakness_of(const FollowerStatus& follower) const;
+    std::string weakness_of(const FollowerStatus& follower, bool needs_good_disk = true) const;
     void send_install(NodeId node);
     Result<void> hand_over(Fiber& fiber, std::optional<NodeId> successor);
     Result<void> resign(Fiber& fiber);
@@ -152,6 +161,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     ElectionScheduler& elections_;
     LeaderTracker& tracker_;
     NodeSignal& signal_;
+    const MemberDirectory& members_;
     std::function<bool()> needs_repair_;  // of this node
 
     ElectionWon won_;
@@ -167,6 +177,8 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     Phase phase_ = Phase::INSTALLING;
     Request request_ = Request::NONE;
     std::optional<NodeId> transferred_to_;  // by an operator
+    std::optional<ClusterMembership> next_members_;
+    std::map<NodeId, std::uint64_t> missing_bytes_;  // as the learners report them
 };
 
 // What a publisher is told while no follower is installed, and anybody once the lease has lapsed.

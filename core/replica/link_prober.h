@@ -17,6 +17,7 @@ class LinkProber {
     LinkProber(const Clock& clock, peer::PeerRoster* peers, std::vector<NodeId> other_nodes)
         : clock_(clock), peers_(peers), other_nodes_(std::move(other_nodes)) {}
 
+    void set_other_nodes(std::vector<NodeId> nodes) { other_nodes_ = std::move(nodes); }
     // Channels of lane BULK only.
     void on_channel_up(const peer::PeerChannel& channel);
     void on_channel_down(const peer::PeerChannel& channel);

@@ -16,7 +16,7 @@ constexpr Duration CUT_OFF_SILENCE = milliseconds(1'500);
 
 CareOptions care_options(const ReplicaOptions& options) {
     CareOptions care = options.care;
-    care.has_peers = options.nodes.size() > 1;
+    care.has_peers = !options.is_single();
     return care;
 }
 
@@ -43,6 +43,7 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
       logs_(logs),
       peers_(peers),
       office_(office),
+      members_(env.log, options_, store, [this] { on_members_changed(); }),
       epochs_(env.log, store),
       tracker_(env.clock, store),
       elections_(env, options_),
@@ -55,17 +56,19 @@ ReplicaNode::ReplicaNode(Env& env, ReplicaOptions options, PromiseStore& store,
                 options_.await_format),
       caretaker_(env, logs, store, catch_up_, care_options(options_),
                  [this](Fiber& fiber, PartitionKey key) { return repair(fiber, key); }),
-      election_(env, options_, store, logs, peers, catch_up_, caretaker_, lineage_, reconciling_),
+      election_(env, options_, store, logs, peers, catch_up_, caretaker_, lineage_, members_,
+                reconciling_),
       follower_(env, logs, space_),
       repair_(env.log, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
               reconciling_),
       installer_(env, options_, store, logs, requests_.get(), catch_up_, caretaker_, follower_,
-                 repair_, tracker_, reconciling_),
+                 repair_, tracker_, members_, reconciling_),
       marks_(env, store, logs, repair_, reconciling_, mark_hooks()),
       prober_(env.clock, peers, nodes_after_self(options_)),
-      acceptor_(env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_,
-                tracker_, elections_, signal_, *this, lineage_, prober_,
-                [this] { return needs_repair(); }),
+      acceptor_(
+          env.clock, options_, store, logs, catch_up_, election_, follower_, epochs_, tracker_,
+          elections_, signal_, *this, lineage_, prober_, [this] { return needs_repair(); },
+          [this] { return installer_.missing_bytes(); }),
       reads_(options_.self, store, logs, repair_, *this),
       offline_(std::make_unique<OfflineLogs>(env, options_, store, logs, peers, requests_.get(),
                                              reconciling_,
@@ -111,7 +114,7 @@ LeaderRole& ReplicaNode::become_leader(ElectionWon won) {
     elections_.on_resigned(peer::Resignation::NONE);
     repair_.set_excluded({won.offline.begin(), won.offline.end()});
     return role_.emplace<LeaderRole>(env_, options_, logs_, peers_, office_, caretaker_, elections_,
-                                     tracker_, signal_, std::move(won), std::move(sender),
+                                     tracker_, signal_, members_, std::move(won), std::move(sender),
                                      [this] { return needs_repair(); });
 }
 
@@ -163,6 +166,7 @@ Result<void> ReplicaNode::rejoin_as_blank(Fiber& fiber) {
     follower_.end();
     if (options_.forks != nullptr) MORTAR_TRY(options_.forks->forget(fiber));
     MORTAR_TRY(store_.become_blank(fiber));
+    members_.refresh();
     env_.log.warn(
         "restored_node_rejoins",
         {{"reason", "the other nodes have formed the cluster without this one"},
@@ -190,7 +194,7 @@ Result<bool> ReplicaNode::pre_vote(Fiber& fiber, const PreCandidateRole& role) {
         return false;
     }
     if (is_single()) return true;
-    if (lineage_.awaits_founding()) {
+    if (lineage_.awaits_founding() || !members_.may_stand()) {
         elections_.extend_delay(ELECTION_TIMEOUT);
         return false;
     }
@@ -202,6 +206,12 @@ Result<bool> ReplicaNode::pre_vote(Fiber& fiber, const PreCandidateRole& role) {
         if (tracker_.reachable(is_serving())) return false;
         elections_.report_error("election_not_begun",
                                 make_error(ErrorCode::ELECTION_TIMEOUT, election_.missing_votes()),
+                                epochs_.highest_seen());
+        return false;
+    }
+    if (options_.forks != nullptr && options_.forks->left_behind()) {
+        elections_.extend_delay(ELECTION_TIMEOUT);
+        elections_.report_error("election_not_begun", *options_.forks->left_behind(),
                                 epochs_.highest_seen());
         return false;
     }
@@ -217,10 +227,9 @@ Result<bool> ReplicaNode::pre_vote(Fiber& fiber, const PreCandidateRole& role) {
 
 Result<ElectionWon> ReplicaNode::elect(Fiber& fiber, CandidateRole& role) {
     const auto may_vote = [this] { return is_single() || acceptor_.may_vote(); };
-    const auto on_majority = [&] {
+    const auto on_majority = [&](const std::optional<ClusterMembership>& members) {
         MORTAR_ASSERT(role.heartbeats == nullptr);
-        role.heartbeats = std::make_unique<HeartbeatSender>(env_, peers_, logs_, role.leader_epoch,
-                                                            options_.other_nodes());
+        role.heartbeats = make_heartbeats(role.leader_epoch, members);
         role.heartbeats->start([this] { return !is_serving() && has_hung_disk(); });
     };
     Result<ElectionWon> won = election_.run(fiber, role.leader_epoch, may_vote, on_majority);
@@ -234,6 +243,16 @@ Result<ElectionWon> ReplicaNode::elect(Fiber& fiber, CandidateRole& role) {
     return won;
 }
 
+// The lease rests on the voters that this epoch will have.
+std::unique_ptr<HeartbeatSender> ReplicaNode::make_heartbeats(
+    LeaderEpoch leader_epoch, const std::optional<ClusterMembership>& members) {
+    std::vector<NodeId> followers = members ? members->voters() : options_.nodes;
+    std::erase(followers, options_.self);
+    return std::make_unique<HeartbeatSender>(env_, peers_, logs_, leader_epoch,
+                                             std::move(followers),
+                                             members ? members->learners() : options_.learners);
+}
+
 Result<void> ReplicaNode::lead(Fiber& fiber, LeaderRole& role) {
     role.start();
     Result<void> result = role.take_office(fiber);
@@ -244,13 +263,18 @@ Result<void> ReplicaNode::lead(Fiber& fiber, LeaderRole& role) {
     has_lost_majority_ = role.has_lost_majority();
     role.close(fiber);
     if (!is_single()) election_.set_last_term(role.last_term());
+    if (role.next_members()) election_.propose(role.leader_epoch(), *role.next_members());
     return result;
 }
 
 // Schedules the next attempt, or returns the error that ends run.
 Result<void> ReplicaNode::on_campaign_failed(const Error& error) {
     if (error.code == ErrorCode::CANCELLED) return error;
-    elections_.report_error("election_failed", error, epochs_.highest_seen());
+    Error reported = error;
+    if (error.code == ErrorCode::UNCLEAN_ELECTION_REJECTED && options_.is_clustered &&
+        options_.nodes.size() == 1)
+        reported.detail += "; no other node can repair it: remove join, and restart this node";
+    elections_.report_error("election_failed", reported, epochs_.highest_seen());
     // A single node fails only because of its own disk. At startup the operator must be told; later the
     // disk may recover.
     if (is_single() && !has_served_) return error;
@@ -294,7 +318,48 @@ Result<NodeId> ReplicaNode::request_transfer(std::optional<NodeId> successor) {
     return leader()->request_transfer(successor);
 }
 
+// --- members
+
+Result<void> ReplicaNode::change_members(const MembershipChange& change) {
+    MORTAR_TRY(check_lease());
+    if (!is_single()) return leader()->change_members(change);
+    return make_error(ErrorCode::OUT_OF_RANGE,
+                      "this node runs alone: give it a peer key, set join to true, and restart it");
+}
+
+Result<MembershipReport> ReplicaNode::report_members() const {
+    MORTAR_TRY(check_lease());
+    return leader()->report_members();
+}
+
+std::string ReplicaNode::client_addresses() const {
+    const peer::Members* told = members_.excluded_by();
+    if (is_single() || (told == nullptr && !membership())) return {};
+    std::string text;
+    for (const ClusterMember& member :
+         (told != nullptr ? told->membership : *membership()).members) {
+        const std::string address = member.node_id == options_.self
+                                        ? options_.client_address
+                                        : client_address_of(member.node_id);
+        if (!address.empty()) text.append(text.empty() ? "" : ",").append(address);
+    }
+    return text;
+}
+
+void ReplicaNode::on_members_changed() {
+    contact_.set_majority(options_.majority());
+    prober_.set_other_nodes(nodes_after_self(options_));
+}
+
 // --- clients
+
+// A removed node gets no heartbeats, but its peers tell it of each election.
+std::optional<KnownLeader> ReplicaNode::leader_for_clients() const {
+    const peer::Members* told = members_.excluded_by();
+    if (told == nullptr || peers_->channel(told->leader, peer::Lane::CONTROL) == nullptr)
+        return tracker_.reachable(is_serving());
+    return KnownLeader{told->leader, told->installed_epoch, true};
+}
 
 bool ReplicaNode::has_slow_disk() const {
     return options_.disk && options_.disk().sync_ms >= SLOW_SYNC_MS;
@@ -302,7 +367,7 @@ bool ReplicaNode::has_slow_disk() const {
 
 bool ReplicaNode::is_cut_off() const {
     return !is_single() && !is_serving() &&
-           (has_lost_majority_ ||
+           (has_lost_majority_ || members_.why_excluded() ||
             env_.clock.now() >= contact_.majority_heard_at() + CUT_OFF_SILENCE ||
             (has_slow_disk() && !tracker_.reachable(false)));
 }
@@ -319,8 +384,8 @@ void ReplicaNode::await_leader(Fiber& fiber, MonoTime deadline) {
 
 Result<void> ReplicaNode::check_leading() const {
     if (is_serving()) return {};
-    if (has_lost_majority_) return lease_expired_error();
-    const std::optional<KnownLeader> known = tracker_.reachable(is_serving());
+    if (has_lost_majority_ && members_.excluded_by() == nullptr) return lease_expired_error();
+    const std::optional<KnownLeader> known = leader_for_clients();
     const std::string address = known ? client_address_of(known->node) : "";
     if (!known || address.empty()) {
         return make_error(ErrorCode::STALE_LEADER_EPOCH,
@@ -455,6 +520,8 @@ ReplicaStatus ReplicaNode::status() const {
     status.needs_repair = needs_repair();
     status.has_lost_majority = has_lost_majority_;
     status.trouble = installer_.last_error() ? installer_.last_error() : elections_.last_error();
+    if (std::optional<Error> excluded = members_.why_excluded())
+        status.trouble = std::move(excluded);
     if (heartbeats() != nullptr) status.lease_until = heartbeats()->lease().held_until();
     if (const std::optional<KnownLeader> known = tracker_.reachable(is_serving())) {
         status.leader = known->node;
@@ -493,7 +560,8 @@ std::optional<OfficeHeld> ReplicaNode::office_held() const {
 // --- peers
 
 void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
-    contact_.on_heard(channel.peer(), env_.clock.now());
+    if (options_.is_voter(channel.peer())) contact_.on_heard(channel.peer(), env_.clock.now());
+    if (channel.lane() == peer::Lane::CONTROL) members_.on_channel_up(channel);
     if (channel.lane() == peer::Lane::BULK) {
         prober_.on_channel_up(channel);
         if (!channel.is_dialed()) {
@@ -508,6 +576,7 @@ void ReplicaNode::on_channel_up(peer::PeerChannel& channel) {
 
 void ReplicaNode::on_channel_down(peer::PeerChannel& channel) {
     acceptor_.on_channel_down(channel);
+    members_.on_channel_down(channel);
     if (channel.lane() == peer::Lane::CONTROL && channel.is_dialed())
         election_.on_connection_lost(channel.peer());
     if (channel.lane() == peer::Lane::BULK) {
@@ -531,9 +600,13 @@ Result<void> ReplicaNode::on_frame(Fiber& fiber, peer::PeerChannel& channel, pee
                                    ByteSpan payload) {
     if (channel.lane() == peer::Lane::CONTROL) {
         const MonoTime now = env_.clock.now();
-        contact_.on_heard(channel.peer(), now);
+        if (options_.is_voter(channel.peer())) contact_.on_heard(channel.peer(), now);
         if (op == peer::Op::HEARTBEAT || op == peer::Op::PREPARE) contact_.on_leader_heard(now);
         if (now < contact_.majority_heard_at() + LEASE) has_lost_majority_ = false;
+        if (op == peer::Op::MEMBERS) {
+            members_.on_members(MORTAR_TRY(peer::decode<peer::Members>(payload)));
+            return {};
+        }
         if (op == peer::Op::PROBE_REPLY && channel.is_dialed()) {
             election_.on_probe_reply(channel.peer(),
                                      MORTAR_TRY(peer::decode<peer::ProbeReply>(payload)));

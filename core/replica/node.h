@@ -88,6 +88,20 @@ class ReplicaNode final : public peer::PeerHandler,
     // A leader starts to hand over to that node, or to the best follower, and returns which. Asked for itself, it does nothing.
     // OUT_OF_RANGE says why that node cannot take over.
     Result<NodeId> request_transfer(std::optional<NodeId> successor);
+    // A leader begins that change, unless it is running or done already. It takes effect with an election that follows at once, and
+    // must be requested again if that election does not bring it. OUT_OF_RANGE says why it is refused.
+    Result<void> change_members(const MembershipChange& change);
+    // Of a leader.
+    Result<MembershipReport> report_members() const;
+    // Before the first connection: calls ReplicaOptions::on_members if this node was installed with other members than the configured.
+    void announce_members() { members_.refresh(); }
+    // Nothing while they are the configured ones.
+    const std::optional<ClusterMembership>& membership() const { return store_.membership(); }
+    // In the order in which they are preferred as leader.
+    const std::vector<NodeId>& voters() const { return options_.priority; }
+    // Where clients reach the members, separated by commas. Empty while they are the configured ones.
+    std::string client_addresses() const;
+    bool is_member(NodeId node) const { return options_.is_member(node); }
     NodeId node_id() const { return options_.self; }
 
     Result<void> check_leading() const;
@@ -113,8 +127,10 @@ class ReplicaNode final : public peer::PeerHandler,
     void on_space_sampled(const SpaceSample& space);
     OfflineLogs& offline_logs() { return *offline_; }
     Lineage& lineage() { return lineage_; }
-    // A cluster of one: a PUB is acknowledged as LOCAL.
+    // It runs without peer links.
     bool is_single() const { return options_.is_single(); }
+    // A PUB is then acknowledged as LOCAL.
+    bool has_one_voter() const { return options_.nodes.size() == 1; }
     ReplicaStatus status() const;
     // It then learns of a new leader or of new metadata late or never, because it must save them first.
     bool has_slow_disk() const;
@@ -181,6 +197,10 @@ class ReplicaNode final : public peer::PeerHandler,
     }
     void step_down(std::string reason) override;
 
+    void on_members_changed();
+    std::unique_ptr<HeartbeatSender> make_heartbeats(
+        LeaderEpoch leader_epoch, const std::optional<ClusterMembership>& members);
+    std::optional<KnownLeader> leader_for_clients() const;
     std::string client_address_of(NodeId node) const;
     bool is_fetch_needed() const;
     bool needs_repair() const;
@@ -207,6 +227,7 @@ class ReplicaNode final : public peer::PeerHandler,
     peer::PeerRoster* peers_;  // null on a single node
     Office& office_;
 
+    MemberDirectory members_;  // first, because it corrects options_
     NodeSignal signal_;
     Mutex reconciling_;  // held by whoever makes the logs match a peer's
     EpochTracker epochs_;

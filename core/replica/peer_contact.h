@@ -14,8 +14,13 @@ namespace mortar {
 class PeerContact {
   public:
     // A node that has just started has missed nothing yet.
-    PeerContact(std::size_t majority, MonoTime started_at)
-        : peer_count_min_(std::max<std::size_t>(majority - 1, 1)), majority_heard_at_(started_at) {}
+    PeerContact(std::size_t majority, MonoTime started_at) : majority_heard_at_(started_at) {
+        set_majority(majority);
+    }
+
+    void set_majority(std::size_t majority) {
+        peer_count_min_ = std::max<std::size_t>(majority - 1, 1);
+    }
 
     void on_heard(NodeId node, MonoTime now) {
         heard_at_[node] = now;
@@ -33,7 +38,7 @@ class PeerContact {
     MonoTime majority_heard_at() const { return majority_heard_at_; }
 
   private:
-    std::size_t peer_count_min_;
+    std::size_t peer_count_min_ = 1;
     std::map<NodeId, MonoTime> heard_at_;
     MonoTime majority_heard_at_;
 };

@@ -15,8 +15,8 @@ namespace {
 constexpr std::size_t CHECKED_FROM_BYTES = 4 + 1 + 4;
 constexpr std::size_t FILE_BYTES_V1 = CHECKED_FROM_BYTES + 2 + 16 + 8;
 constexpr std::size_t MARK_BYTES_MAX = LONG_KEY_BYTES + 1 + 8;
-constexpr std::size_t FILE_BYTES_MAX =
-    CHECKED_FROM_BYTES + 2 + 16 + 8 + 2 + 8 + 2 + 4 + LOG_MARK_COUNT_MAX * MARK_BYTES_MAX;
+constexpr std::size_t FILE_BYTES_MAX = CHECKED_FROM_BYTES + 2 + 16 + 8 + 2 + 8 + 2 + 4 +
+                                       LOG_MARK_COUNT_MAX * MARK_BYTES_MAX + MEMBERSHIP_BYTES_MAX;
 constexpr std::uint8_t FLAG_UNCERTAIN = 1;
 constexpr std::uint8_t FLAG_FAULTY = 2;
 constexpr const char* FOLDER = "replica";
@@ -52,7 +52,7 @@ Result<LogMark> decode_mark(ByteReader& reader) {
     return mark;
 }
 
-Result<void> decode_v2(ByteReader& reader, Promise& promise) {
+Result<void> decode_v2(ByteReader& reader, Promise& promise, bool has_membership) {
     promise.promised_epoch = reader.id<LeaderEpoch>();
     promise.promised_to = reader.id<NodeId>();
     promise.installed_epoch = reader.id<LeaderEpoch>();
@@ -68,7 +68,30 @@ Result<void> decode_v2(ByteReader& reader, Promise& promise) {
         if (index > 0 && mark.log <= promise.marks.back().log) return damaged("marks out of order");
         promise.marks.push_back(mark);
     }
+    if (has_membership) {
+        promise.membership = read_membership(reader);
+        if (!promise.membership || promise.membership->find(promise.node_id) == nullptr)
+            return damaged("the members are not valid");
+    }
     if (!reader.finished()) return damaged("wrong length");
+    return {};
+}
+
+// Fits the file's membership to a node that starts alone, or with peer links for the first time.
+Result<void> fit_membership(Promise& promise, std::uint16_t member_count,
+                            const std::optional<ClusterMembership>& sole_member) {
+    if (!promise.membership) {
+        if (promise.member_count == 1 && member_count == 1) promise.membership = sole_member;
+        return {};
+    }
+    if (member_count > 1 || sole_member) return {};
+    if (promise.membership->members.size() > 1) {
+        return make_error(ErrorCode::INVALID_CONFIG,
+                          "replica/state: this node is one of " +
+                              std::to_string(promise.membership->members.size()) +
+                              " members, but is configured to run alone; set join to true");
+    }
+    if (promise.membership->removed.empty()) promise.membership.reset();
     return {};
 }
 
@@ -113,17 +136,19 @@ ByteVector encode_promise(const Promise& promise) {
     ByteVector file;
     ByteWriter writer(file);
     writer.bytes(as_byte_span(PROMISE_MAGIC));
-    writer.u8(PROMISE_VERSION);
+    writer.u8(promise.membership ? PROMISE_VERSION_OF_MEMBERS : PROMISE_VERSION);
     writer.u32(0);
     writer.id(promise.node_id);
     writer.bytes(promise.cluster_id);
     writer.id(promise.promised_epoch);
     writer.id(promise.promised_to);
     writer.id(promise.installed_epoch);
-    writer.u16(promise.member_count);
+    writer.u16(promise.membership ? static_cast<std::uint16_t>(promise.membership->members.size())
+                                  : promise.member_count);
     writer.u32(static_cast<std::uint32_t>(promise.marks.size()));
     for (const LogMark& mark : promise.marks)
         encode_mark(mark, writer);
+    if (promise.membership) write_membership(writer, *promise.membership);
     store_be(file.data() + CHECKED_FROM_BYTES - sizeof(std::uint32_t),
              crc32c(ByteSpan(file).subspan(CHECKED_FROM_BYTES)));
     return file;
@@ -136,8 +161,8 @@ Result<Promise> decode_promise(ByteSpan file) {
     const std::uint32_t checksum = reader.u32();
     if (reader.failed() || as_string_view(magic) != PROMISE_MAGIC)
         return damaged("it does not begin as one");
-    if (version > PROMISE_VERSION)
-        return unsupported_version(join_path(FOLDER, NAME), version, PROMISE_VERSION);
+    if (version > PROMISE_VERSION_OF_MEMBERS)
+        return unsupported_version(join_path(FOLDER, NAME), version, PROMISE_VERSION_OF_MEMBERS);
     if (version == 0) return damaged("version 0");
     if (version == 1 && file.size() != FILE_BYTES_V1) return damaged("wrong length");
     if (crc32c(file.subspan(CHECKED_FROM_BYTES)) != checksum) return damaged("wrong checksum");
@@ -151,7 +176,7 @@ Result<Promise> decode_promise(ByteSpan file) {
         promise.promised_to = promise.node_id;
         return promise;
     }
-    MORTAR_TRY(decode_v2(reader, promise));
+    MORTAR_TRY(decode_v2(reader, promise, version == PROMISE_VERSION_OF_MEMBERS));
     return promise;
 }
 
@@ -169,20 +194,24 @@ Result<void> save_promise(Fiber& fiber, Disk& disk, const Promise& promise) {
     return publish_file(fiber, disk, FOLDER, TMP_NAME, NAME);
 }
 
-Result<std::unique_ptr<PromiseStore>> PromiseStore::open(Fiber& fiber, Disk& disk, NodeId node_id,
-                                                         std::uint16_t member_count) {
+Result<std::unique_ptr<PromiseStore>> PromiseStore::open(
+    Fiber& fiber, Disk& disk, NodeId node_id, std::uint16_t member_count,
+    const std::optional<ClusterMembership>& sole_member) {
     std::optional<Promise> promise = MORTAR_TRY(load_promise(fiber, disk));
     if (promise.has_value() && promise->node_id != node_id) {
         return make_error(ErrorCode::INVALID_CONFIG,
                           "replica/state: it is of node " + std::to_string(promise->node_id.value) +
                               ", this is node " + std::to_string(node_id.value));
     }
-    if (promise.has_value() && promise->member_count != member_count) {
-        return make_error(
-            ErrorCode::INVALID_CONFIG,
-            "replica/state: this folder is of one of " + std::to_string(promise->member_count) +
-                " nodes, but peers names " + std::to_string(member_count) +
-                "; a cluster keeps its size: correct peers, or use another data folder");
+    if (promise.has_value()) MORTAR_TRY(fit_membership(*promise, member_count, sole_member));
+    if (promise.has_value() && !promise->membership && promise->member_count != member_count &&
+        (!sole_member || promise->member_count == 1)) {
+        return make_error(ErrorCode::INVALID_CONFIG,
+                          "replica/state: this folder is of one of " +
+                              std::to_string(promise->member_count) + " nodes, but peers names " +
+                              std::to_string(member_count) +
+                              "; correct peers, or use another data folder. `mortarmq cluster "
+                              "change` adds and removes nodes");
     }
     // What is seen may be a name whose writer was killed before it synced the folder: acted upon and then lost, the same
     // epoch could be promised twice.
@@ -199,7 +228,7 @@ PromiseStore::PromiseStore(Disk& disk, NodeId node_id, std::uint16_t member_coun
     : disk_(disk), is_blank_(!promise.has_value()) {
     if (promise.has_value()) promise_ = std::move(*promise);
     promise_.node_id = node_id;
-    promise_.member_count = member_count;
+    if (is_blank_ || promise_.membership) promise_.member_count = member_count;
 }
 
 LogMark PromiseStore::mark_of(PartitionKey log) const {
@@ -236,7 +265,8 @@ Result<void> PromiseStore::promise(Fiber& fiber, LeaderEpoch leader_epoch, NodeI
 }
 
 Result<void> PromiseStore::install(Fiber& fiber, LeaderEpoch leader_epoch,
-                                   const peer::ClusterId& cluster_id, bool is_restored) {
+                                   const peer::ClusterId& cluster_id, bool is_restored,
+                                   const std::optional<ClusterMembership>& membership) {
     const Mutex::Guard guard = MORTAR_TRY(saving_.lock(fiber));
     if (leader_epoch != promise_.promised_epoch || leader_epoch == LeaderEpoch(0)) {
         return make_error(
@@ -252,6 +282,8 @@ Result<void> PromiseStore::install(Fiber& fiber, LeaderEpoch leader_epoch,
     Promise next = promise_;
     next.cluster_id = cluster_id;
     next.installed_epoch = leader_epoch;
+    MORTAR_ASSERT(!membership || membership->find(next.node_id) != nullptr);
+    next.membership = membership;
     for (LogMark& mark : next.marks) {
         mark.is_uncertain = false;
         // A partition may be left aside; without whole metadata no node is installed.
@@ -274,6 +306,7 @@ Result<void> PromiseStore::become_blank(Fiber& fiber) {
     is_blank_ = true;
     promise_.cluster_id = {};
     promise_.installed_epoch = LeaderEpoch(0);
+    promise_.membership.reset();
     return {};
 }
 

@@ -5,6 +5,7 @@
 //           ascending by log: u16 topic_id, u16 partition, u8 flags (bit0 uncertain, bit1 faulty), u64 faulty_from (0 unless
 //           faulty). A long topic id has the form of core/base/id_codec.h.
 //           Version 1, of one-node folders, ends with a u64 leader_epoch: promised to itself and installed; of one member.
+//           Version 3 is written only if the node has a membership (core/base/cluster_membership.h), which follows the marks.
 //           A node without the file is blank: it promises in memory only, and is not blank any more once it installed.
 // Errors:   load: DAMAGED (a lost epoch cannot be guessed), UNSUPPORTED_FORMAT, those of Disk.
 //           save: those of Disk.
@@ -32,6 +33,7 @@ namespace mortar {
 
 inline constexpr std::string_view PROMISE_MAGIC = "MMRS";
 inline constexpr std::uint8_t PROMISE_VERSION = 2;
+inline constexpr std::uint8_t PROMISE_VERSION_OF_MEMBERS = 3;
 // Keeps the file, which each promise writes whole, within a millisecond or so of writing.
 inline constexpr std::size_t LOG_MARK_COUNT_MAX = 65'536;
 
@@ -62,6 +64,8 @@ struct Promise {
     LeaderEpoch installed_epoch;
     std::uint16_t member_count = 1;  // nodes of its cluster
     std::vector<LogMark> marks;      // ascending by log
+    // Of installed_epoch. Nothing: the members are the configured ones.
+    std::optional<ClusterMembership> membership = {};
     bool operator==(const Promise&) const = default;
 };
 
@@ -76,9 +80,12 @@ Result<void> save_promise(Fiber& fiber, Disk& disk, const Promise& promise);
 class PromiseStore {
   public:
     // INVALID_CONFIG: the file is of another node, or of a cluster of another size: alone, a member of three would go on
-    // without what the others acknowledge.
-    static Result<std::unique_ptr<PromiseStore>> open(Fiber& fiber, Disk& disk, NodeId node_id,
-                                                      std::uint16_t member_count);
+    // without what the others acknowledge. A file with a membership fits any size, but runs alone only if it has no other member.
+    // sole_member: given for a node that has peer links whatever member_count is. A single node's file then gets this membership
+    // if member_count is 1, and a cluster node's file fits any size.
+    static Result<std::unique_ptr<PromiseStore>> open(
+        Fiber& fiber, Disk& disk, NodeId node_id, std::uint16_t member_count,
+        const std::optional<ClusterMembership>& sole_member = {});
     PromiseStore(const PromiseStore&) = delete;
     PromiseStore& operator=(const PromiseStore&) = delete;
 
@@ -88,6 +95,8 @@ class PromiseStore {
     LeaderEpoch installed_epoch() const { return promise_.installed_epoch; }
     const peer::ClusterId& cluster_id() const { return promise_.cluster_id; }
     const std::vector<LogMark>& marks() const { return promise_.marks; }
+    std::uint16_t member_count() const { return promise_.member_count; }
+    const std::optional<ClusterMembership>& membership() const { return promise_.membership; }
     // INTACT for a log without a mark.
     LogMark mark_of(PartitionKey log) const;
 
@@ -103,7 +112,8 @@ class PromiseStore {
     // STALE_LEADER_EPOCH: not what is promised (any more). INVALID_ARGUMENT: of another cluster.
     // A restored node may pass to another cluster of the same archive; the caller has checked that it may (lineage.h).
     Result<void> install(Fiber& fiber, LeaderEpoch leader_epoch, const peer::ClusterId& cluster_id,
-                         bool is_restored = false);
+                         bool is_restored = false,
+                         const std::optional<ClusterMembership>& membership = {});
     // Sets the file aside, so that the node counts in no majority until it is installed again.
     Result<void> become_blank(Fiber& fiber);
     // For a node that holds no record: the cluster that its state names never came to anything, as when the disk failed while

@@ -9,7 +9,7 @@
 namespace mortar {
 
 bool VoteConfirmation::is_needed() const {
-    return majority_of(node_count_) > 2;
+    return electorate_.majority() > 2 || electorate_.membership().has_value();
 }
 
 void VoteConfirmation::reset() {

@@ -2,7 +2,7 @@
 // A node that loses its disk forgets its vote, and may then help an older epoch to commit. With five nodes, that epoch can be elected
 // without the candidate, and a voter that has yet to vote need not be among those that confirm its records. So after the last vote,
 // the candidate asks each voter for a response on the connection that carried its vote. With three nodes, every election that could
-// install a blank voter needs the candidate's own vote, and nothing is asked.
+// install a blank voter needs the candidate's own vote, and nothing is asked unless the members have been changed.
 #pragma once
 
 #include <optional>
@@ -12,14 +12,15 @@
 #include "core/env/clock.h"
 #include "core/fiber/event.h"
 #include "core/peer/peer_channel.h"
+#include "core/replica/electorate.h"
 
 namespace mortar {
 
 class VoteConfirmation {
   public:
     // peers: null on a single node.
-    VoteConfirmation(const Clock& clock, peer::PeerRoster* peers, std::size_t node_count)
-        : clock_(clock), peers_(peers), node_count_(node_count) {}
+    VoteConfirmation(const Clock& clock, peer::PeerRoster* peers, const Electorate& electorate)
+        : clock_(clock), peers_(peers), electorate_(electorate) {}
 
     bool is_needed() const;
     // A vote that arrives after confirm has begun must not count.
@@ -36,7 +37,7 @@ class VoteConfirmation {
   private:
     const Clock& clock_;
     peer::PeerRoster* peers_;
-    std::size_t node_count_;
+    const Electorate& electorate_;
     std::optional<MonoTime> asked_at_;
     std::set<NodeId> awaited_;
     std::optional<NodeId> lost_;  // before it responded

@@ -29,7 +29,20 @@ std::string_view destructive_action(const DeclareRequest& request) {
         return "raise the storage format";
     if (request.manage->action == wire::ManageAction::TRANSFER_LEADERSHIP)
         return "transfer the leadership";
+    if (request.manage->action == wire::ManageAction::CHANGE_MEMBERS) return "change the members";
     return {};
+}
+
+std::string audited_name(const DeclareRequest& request) {
+    if (!request.manage || request.manage->action != wire::ManageAction::CHANGE_MEMBERS)
+        return request.name;
+    const MembershipChange& change = request.manage->members;
+    std::string text = change.cancels ? "cancel," : "";
+    for (const MembershipChange::Added& node : change.added)
+        text += "add " + std::to_string(node.node_id.value) + " at " + node.addr + ",";
+    for (const NodeId node_id : change.removed)
+        text += "remove " + std::to_string(node_id.value) + ",";
+    return text.substr(0, text.rfind(','));
 }
 
 // No token opens an internal topic. A request by name fails anyway, because the name is not valid.
@@ -72,6 +85,8 @@ Result<void> Access::check_subscribe(std::string_view group, TopicId topic_id) {
 
 Result<void> Access::check(DeclareRequest& request) {
     if (permissions() == nullptr) return {};
+    if (request.manage && request.manage->action == wire::ManageAction::DESCRIBE_MEMBERS)
+        return check_administrator("list the members");
     if (request.manage && wire::is_about_cluster(request.manage->action))
         return check_administrator(destructive_action(request));
     if (request.manage && wire::is_about_loss(request.manage->action))
@@ -157,7 +172,7 @@ void Access::audit(const DeclareRequest& request, const Error* refusal) const {
     if (const std::optional<TopicAction> change = topic_action(request))
         return audit(*change, request.name, refusal);
     const std::string_view action = destructive_action(request);
-    if (!action.empty()) audit(action, request.name, refusal);
+    if (!action.empty()) audit(action, audited_name(request), refusal);
 }
 
 }  // namespace mortar

@@ -4,12 +4,14 @@
 #include <array>
 #include <utility>
 
+#include "core/base/hash.h"
 #include "core/fiber/deadline.h"
 #include "core/frontend/linger.h"
 #include "core/frontend/request_reader.h"
 #include "core/group/member.h"
 #include "core/session/limits.h"
 #include "core/wire/codec.h"
+#include "core/wire/connect_result.h"
 
 namespace mortar {
 
@@ -225,7 +227,18 @@ void Connection::handle_connect(Fiber& fiber, const wire::FrameView& frame) {
     dispatch_.on_connected(connect, std::make_unique<Access>(context_.env, context_.auth, peer_,
                                                              std::move(principal).value(),
                                                              std::string(connect.client_name)));
-    reply.ok();
+    if (connect.protocol_version == wire::WIRE_VERSION) return reply.ok();
+    const std::string addresses = context_.gate.client_addresses();
+    told_addresses_ = crc32c(as_byte_span(addresses));
+    reply.ok(wire::encode_connect_result(addresses));
+}
+
+void Connection::end_if_outdated(std::string_view addresses) {
+    if (!told_addresses_ || told_addresses_ == crc32c(as_byte_span(addresses)) || aborted_ ||
+        is_ending_)
+        return;
+    dismiss();
+    stop();
 }
 
 Result<Principal> Connection::identify(Fiber& fiber, ByteSpan payload) {

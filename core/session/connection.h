@@ -38,6 +38,8 @@ class Connection {
     void abort();
     // If its token is no longer accepted, it starts no further request, is sent no further message, and closes with AUTH_FAILED.
     void end_if_revoked();
+    // Closes if the client was told other addresses of the members, so that even an idle one connects again and learns these.
+    void end_if_outdated(std::string_view addresses);
     // Nothing before its CONNECT is accepted, and once it ends.
     std::optional<ClientStatus> status() const;
 
@@ -79,6 +81,7 @@ class Connection {
     MonoTime connect_deadline_;
     int frames_this_turn_ = 0;
     bool connected_ = false;
+    std::optional<std::uint32_t> told_addresses_;  // their checksum; nothing in wire version 1
     // It speaks wire version 2, and has sent no PUB.
     bool may_only_consume_ = false;
     bool has_published_ = false;  // by its latest frame

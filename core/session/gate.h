@@ -39,6 +39,8 @@ class Gate : public LeaderGate {
     virtual std::shared_ptr<Serving> serving() const = 0;
     // OK only while serving() is there.
     virtual Result<void> check(wire::Op op) const = 0;
+    // As in ReplicaNode.
+    virtual std::string client_addresses() const { return {}; }
 
     std::shared_ptr<void> hold_term() const final { return serving(); }
     Result<void> check_read() const final { return check(wire::Op::READ); }

@@ -92,7 +92,7 @@ void LeaderOffice::build_services(LeaderEpoch leader_epoch) {
         options_.compaction.codec_memory);
     // A random cluster id may look like a restored one, but hardly with an epoch that has passed.
     const LeaderEpoch restored_epoch = options_.restored_epoch();
-    const LeaderTerm term{leader_epoch, !replica_->is_single(),
+    const LeaderTerm term{leader_epoch, !replica_->has_one_voter(),
                           [this] { return replica_->check_lease(); },
                           restored_epoch < leader_epoch ? restored_epoch : LeaderEpoch()};
     view_ = std::make_unique<TopicView>(env_.clock, metadata_, partitions_, term);
@@ -173,6 +173,10 @@ Result<void> LeaderOffice::raise_format_if_new(Fiber& fiber) {
     if (raised.ok() || raised.is(ErrorCode::CANCELLED)) return raised;
     env_.log.warn("format_not_raised", {{"reason", raised.error().to_string()}});
     return {};
+}
+
+std::string LeaderOffice::client_addresses() const {
+    return replica_->client_addresses();
 }
 
 void LeaderOffice::leave_office() {

@@ -62,6 +62,7 @@ class LeaderOffice final : public Office, public Gate {
     std::shared_ptr<Serving> serving() const override;
     void await_leader(Fiber& fiber, MonoTime deadline) const override;
     Result<void> check(wire::Op op) const override;
+    std::string client_addresses() const override;
     ProducePace& pace() const override { return *pace_; }
     // For /stats and checkers; nothing while this node does not lead.
     const Delivery* delivery() const;

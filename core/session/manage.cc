@@ -1,5 +1,6 @@
 #include "core/session/manage.h"
 
+#include "core/node/config.h"
 #include "core/replica/node.h"
 #include "core/retention/retention_service.h"
 #include "core/service/topic_admin.h"
@@ -33,6 +34,34 @@ Result<void> configure_topic(Fiber& fiber, TopicAdmin& topics, TopicId topic_id,
     return done;
 }
 
+bool is_loopback(const std::string& addr) {
+    const Result<ListenAddress> address = parse_address(addr);
+    return address.ok() && is_loopback_host(address->host);
+}
+
+Result<void> check_new_address(const std::string& addr, const ClusterMembership& current) {
+    const Result<ListenAddress> address = parse_address(addr);
+    if (!address.ok()) return make_error(ErrorCode::OUT_OF_RANGE, address.error().detail);
+    for (const ClusterMember& member : current.members) {
+        if (is_loopback(addr) || !is_loopback(member.addr)) continue;
+        return make_error(ErrorCode::OUT_OF_RANGE,
+                          addr + " cannot reach node " + std::to_string(member.node_id.value) +
+                              " at " + member.addr +
+                              ": give that node an address in peers that other machines can reach");
+    }
+    return {};
+}
+
+Result<MembershipReport> manage_members(ReplicaNode& replica, const wire::Manage& request) {
+    if (request.action == wire::ManageAction::CHANGE_MEMBERS) {
+        const MembershipReport current = MORTAR_TRY(replica.report_members());
+        for (const MembershipChange::Added& node : request.members.added)
+            MORTAR_TRY(check_new_address(node.addr, current.membership));
+        MORTAR_TRY(replica.change_members(request.members));
+    }
+    return replica.report_members();
+}
+
 }  // namespace
 
 Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::string& name,
@@ -48,6 +77,11 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
         const auto wanted = request.fields == 0 ? std::nullopt : std::optional(request.successor);
         managed.kept_count = MORTAR_TRY(replica_.request_transfer(wanted)).value;
         managed.removed_count = replica_.node_id().value;
+        managed.format = metadata_.catalog().format();
+        return result;
+    }
+    if (wire::is_about_members(request.action)) {
+        managed.members = MORTAR_TRY(manage_members(replica_, request));
         managed.format = metadata_.catalog().format();
         return result;
     }

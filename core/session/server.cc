@@ -68,6 +68,12 @@ void SessionServer::end_revoked_connections() {
         connection->end_if_revoked();
 }
 
+void SessionServer::end_outdated_connections() {
+    const std::string addresses = context_.gate.client_addresses();
+    for (const auto& [id, connection] : connections_)
+        connection->end_if_outdated(addresses);
+}
+
 std::vector<ClientStatus> SessionServer::clients(const ClientFilter& filter) const {
     std::vector<ClientStatus> page;
     for (auto at = connections_.upper_bound(filter.after_id);

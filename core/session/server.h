@@ -34,6 +34,8 @@ class SessionServer {
     void drain(Fiber& fiber);
     // Does not suspend.
     void end_revoked_connections();
+    // After the members have changed.
+    void end_outdated_connections();
     std::size_t connection_count() const { return shared_.connection_count; }
     // For the server of another protocol, which draws on the same memory.
     const SessionContext& context() const { return context_; }

@@ -24,6 +24,8 @@ void write_policy(FrameWriter& to, const RetentionPolicy& policy) {
     to.u8(policy.when_settled ? 1 : 0).u8(policy.drops_unsettled ? 1 : 0);
 }
 
+constexpr std::size_t EMPTY_HOLD_BYTES = 3;
+
 TopicSettings read_settings(FieldReader& in) {
     ByteReader reader(
         in.bytes("settings", in.length<std::uint16_t>("settings_len", TOPIC_SETTINGS_BYTES_MAX)));
@@ -32,9 +34,30 @@ TopicSettings read_settings(FieldReader& in) {
     return settings;
 }
 
-// Empty unless it is a CONFIGURE.
+MembershipChange read_member_change(FieldReader& in) {
+    ByteReader reader(in.bytes("members", in.remaining()));
+    const std::optional<MembershipChange> change = read_membership_change(reader);
+    if (!change || !reader.finished()) in.fail("members", "are not a valid change");
+    return change.value_or(MembershipChange{});
+}
+
+// An empty hold, and then the report.
+ByteVector members_tail(const DeclareResult& result) {
+    ByteVector tail;
+    if (!result.managed || !result.managed->members) return tail;
+    ByteWriter writer(tail);
+    writer.zeros(EMPTY_HOLD_BYTES);
+    write_membership_report(writer, *result.managed->members);
+    return tail;
+}
+
+// Empty unless it is a CONFIGURE or a CHANGE_MEMBERS.
 ByteVector settings_tail(const Declare& declare) {
     ByteVector tail;
+    if (declare.manage && declare.manage->action == ManageAction::CHANGE_MEMBERS) {
+        ByteWriter writer(tail);
+        write_membership_change(writer, declare.manage->members);
+    }
     if (!declare.manage || declare.manage->action != ManageAction::CONFIGURE) return tail;
     ByteWriter writer(tail);
     writer.u16(length16(settings_bytes(declare.manage->settings), TOPIC_SETTINGS_BYTES_MAX));
@@ -145,13 +168,14 @@ Result<Declare> decode_declare(ByteSpan payload, TopicIds ids) {
             (DECLARE_FLAG_LOOKUP | DECLARE_FLAG_MANAGE) &&
         has_tail) {
         Manage& manage = declare.manage.emplace();
-        manage.action = in.one_of("action", ManageAction::TRANSFER_LEADERSHIP);
+        manage.action = in.one_of("action", ManageAction::CHANGE_MEMBERS);
         manage.fields = in.u8("fields");
         manage.policy = read_policy(in);
         if (manage.action == ManageAction::ADD_PARTITIONS)
             manage.partition_total = in.u16("partition_total");
         if (manage.action == ManageAction::TRANSFER_LEADERSHIP)
             manage.successor = in.id<NodeId>("successor");
+        if (manage.action == ManageAction::CHANGE_MEMBERS) manage.members = read_member_change(in);
         if (is_about_loss(manage.action)) {
             manage.partition = in.id<PartitionIndex>("partition");
             manage.lost_through = in.id<Sequence>("lost_through");
@@ -388,6 +412,10 @@ Result<ManageResult> decode_manage_result(ByteSpan result) {
     managed.removed_count = in.u64("removed_count");
     managed.kept_count = in.u64("kept_count");
     managed.hold = read_hold(in);
+    if (managed.hold.kind == RetentionHold::Kind::NONE && in.remaining() > EMPTY_HOLD_BYTES) {
+        ByteReader reader(result.last(in.remaining() - EMPTY_HOLD_BYTES));
+        managed.members = read_membership_report(reader);
+    }
     return in.finish_with_tail(managed);
 }
 
@@ -580,9 +608,11 @@ void encode_ok(ByteVector& out, const DeclareResult& result) {
     const RetentionHold hold = result.managed ? result.managed->hold : RetentionHold{};
     const std::size_t hold_bytes =
         hold.kind == RetentionHold::Kind::NONE ? 0 : 3 + hold.group.size();
-    FrameWriter to = start_ok(out, Op::DECLARE,
-                              DECLARE_RESULT_BYTES + long_id_bytes(result.topic_id) +
-                                  (result.managed ? MANAGE_RESULT_BYTES : 0) + hold_bytes);
+    const ByteVector members = members_tail(result);
+    FrameWriter to =
+        start_ok(out, Op::DECLARE,
+                 DECLARE_RESULT_BYTES + long_id_bytes(result.topic_id) +
+                     (result.managed ? MANAGE_RESULT_BYTES : 0) + hold_bytes + members.size());
     to.id(result.topic_id).u16(result.partition_count).code(result.created);
     if (result.managed) {
         write_policy(to.u16(result.managed->format), result.managed->policy);
@@ -590,6 +620,7 @@ void encode_ok(ByteVector& out, const DeclareResult& result) {
     }
     if (hold_bytes > 0)
         to.code(hold.kind).u16(length16(hold.group.size(), UINT16_MAX)).text(hold.group);
+    if (!members.empty()) to.bytes(members);
     to.finish();
 }
 

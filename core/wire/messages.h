@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "core/base/bytes.h"
+#include "core/base/cluster_membership.h"
 #include "core/base/ids.h"
 #include "core/base/retention_policy.h"
 #include "core/base/topic_settings.h"
@@ -195,11 +196,17 @@ enum class ManageAction : std::uint8_t {
     ASSESS_LOSS = 5,
     GIVE_UP = 6,
     CONFIGURE = 7,
-    TRANSFER_LEADERSHIP = 8
+    TRANSFER_LEADERSHIP = 8,
+    DESCRIBE_MEMBERS = 9,
+    CHANGE_MEMBERS = 10
 };
+constexpr bool is_about_members(ManageAction action) {
+    return action == ManageAction::DESCRIBE_MEMBERS || action == ManageAction::CHANGE_MEMBERS;
+}
 // It names no topic.
 constexpr bool is_about_cluster(ManageAction action) {
-    return action == ManageAction::RAISE_FORMAT || action == ManageAction::TRANSFER_LEADERSHIP;
+    return action == ManageAction::RAISE_FORMAT || action == ManageAction::TRANSFER_LEADERSHIP ||
+           is_about_members(action);
 }
 constexpr bool is_about_loss(ManageAction action) {
     return action == ManageAction::ASSESS_LOSS || action == ManageAction::GIVE_UP;
@@ -224,8 +231,9 @@ struct Manage {
     // For ASSESS_LOSS and GIVE_UP. The latter confirms the removed_count that the former returned.
     PartitionIndex partition = {};
     Sequence lost_through = {};
-    TopicSettings settings = {};  // for CONFIGURE; an empty value restores the default
-    NodeId successor = {};        // for TRANSFER_LEADERSHIP, if fields is 1
+    TopicSettings settings = {};    // for CONFIGURE; an empty value restores the default
+    NodeId successor = {};          // for TRANSFER_LEADERSHIP, if fields is 1
+    MembershipChange members = {};  // for CHANGE_MEMBERS
 };
 // After TRANSFER_LEADERSHIP, removed_count is the id of the leader that responds, and kept_count that of its successor.
 struct ManageResult {
@@ -233,7 +241,8 @@ struct ManageResult {
     RetentionPolicy policy = {};
     std::uint64_t removed_count = 0;  // by PURGE; after a loss, all since sequence 1
     std::uint64_t kept_count = 0;
-    RetentionHold hold = {};  // of the kept ones
+    RetentionHold hold = {};                       // of the kept ones
+    std::optional<MembershipReport> members = {};  // after DESCRIBE_MEMBERS and CHANGE_MEMBERS
 };
 
 // Name length and characters are judged by the handler (INVALID_TOPIC), not by the decoder.

@@ -128,7 +128,9 @@ class ServerNet::AcceptedConn final : public Conn {
         const auto is_named = [certificate](const std::string& host) {
             return is_valid_for(certificate, host);
         };
-        if (certificate != nullptr && std::ranges::any_of(hosts, is_named)) return {};
+        if (certificate != nullptr &&
+            (net_.policy_.accepts_other_hosts || std::ranges::any_of(hosts, is_named)))
+            return {};
         return make_error(ErrorCode::CONNECTION_REFUSED,
                           "TLS: the certificate of the peer names no other node of this cluster");
     }

@@ -3,6 +3,7 @@
 // Invariant: its handshakes run one step at a time and take at most a third of the loop's time.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <vector>
 
@@ -20,6 +21,7 @@ struct PortPolicy {
     bool dials_tls = false;
     // If not empty, a TLS client must show a trusted certificate for one of these hosts.
     std::vector<std::string> client_hosts = {};
+    bool accepts_other_hosts = false;  // the certificate need only be trusted
     // Sent to a plain client before it is closed.
     ByteVector plain_refusal = {};
     // If not null, TLS clients are asked for a certificate from the context's client authorities, and this maps its subject.
@@ -36,6 +38,11 @@ class ServerNet final : public Net {
     Result<std::unique_ptr<Listener>> listen(const std::string& address) override;
     Result<std::unique_ptr<Conn>> connect(Fiber& fiber, const std::string& address,
                                           MonoTime deadline) override;
+    // Adds to the policy's client_hosts.
+    void allow_client_host(const std::string& host) {
+        if (std::ranges::count(policy_.client_hosts, host) == 0)
+            policy_.client_hosts.push_back(host);
+    }
 
   private:
     class AcceptedConn;

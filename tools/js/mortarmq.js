@@ -1044,8 +1044,9 @@ class Connection {
   }
 
   #shakeHands(token, clientName) {
-    this.send(connectFrame(this.version, token, clientName), (error) => {
+    this.send(connectFrame(this.version, token, clientName), (error, result) => {
       if (error) return this.end(error);
+      if (result.left > 2) this.#events.onMembers?.(decodeText(result.bytes(result.u16())).split(","));
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
@@ -1198,6 +1199,9 @@ class LeaderSearch {
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
       const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
+        onMembers: (addresses) => {
+          if (isTcpUrl(candidate.url)) for (const address of addresses) this.#settings.addressBook.learn(address);
+        },
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();

@@ -123,7 +123,8 @@ local client = {
         [0x15] = { "", "revocation_count u64, anonymous u8, tokens_len u16, *tokens", "{tokens_len} tokens" },
     },
     values = {
-        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP", "CONFIGURE", "TRANSFER_LEADERSHIP" },
+        action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP", "CONFIGURE", "TRANSFER_LEADERSHIP",
+            "DESCRIBE_MEMBERS", "CHANGE_MEMBERS" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
         import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE", "LIST_GROUPS", "DELETE_OFFSETS", "REPORT",
             "PREVIEW", "LIST_OFFSETS", "REPLACE_OFFSETS", "REHEARSE", "LIST_LOGINS", "ACLS" },
@@ -190,6 +191,7 @@ local peer = {
         [29] = { "KAFKA", "address_len u32, address, call_len u32, call", "{call_len} bytes of a call" },
         [30] = { "OFFLINE", "leader_epoch u64, replicas_len u32, " .. log_ends .. ", *mark u64, *lost_from u64, *lost_through u64",
             "epoch {leader_epoch}, {replicas_len} logs" },
+        [31] = { "MEMBERS", "installed_epoch u64, node_id u16, members_version u32", "epoch {installed_epoch}, leader {node_id}" },
         [32] = { "APPEND", "leader_epoch u64, metadata_commit_seq u64, sections_len u32, " .. log_ends .. ", *commit_seq u64, *records_len u32, records",
             "epoch {leader_epoch}, {sections_len} logs, {records_len} bytes" },
         [33] = { "FLUSHED", "leader_epoch u64, logs_len u32, *topic_id u16, *partition u16, *flushed u64", "epoch {leader_epoch}, {logs_len} logs" },

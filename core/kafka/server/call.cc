@@ -32,6 +32,8 @@ bool is_granted(const ConnectedCaller& access, Right right, ResourceKind kind,
 std::vector<BrokerAddress> Call::brokers() const {
     std::vector<BrokerAddress> addresses;
     for (const auto& [node_id, broker] : node.brokers.live()) {
+        // A removed node stays connected until it is stopped.
+        if (!node.replica.is_member(node_id)) continue;
         if (const auto found = broker.addresses.find(listener); found != broker.addresses.end())
             addresses.push_back({node_id.value, found->second.host, found->second.port});
     }

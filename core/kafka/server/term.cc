@@ -48,6 +48,12 @@ Result<std::shared_ptr<Term>> Terms::enter() const {
     return std::shared_ptr<Term>(node_.gate.hold_term(), term_.get());
 }
 
+std::int64_t Terms::new_producer_id() {
+    if (const std::optional<ClusterMembership>& members = node_.replica.membership())
+        producer_ids_.set_node_index(members->find(node_.replica.node_id())->slot);
+    return producer_ids_.next(node_.env.clock.wall_unix_ms());
+}
+
 void Terms::on_term_started(const LeaderServices& services, Group& fibers) {
     term_ = std::make_unique<Term>(node_, services, options_, [this] { return new_producer_id(); });
     term_->retention.set_kafka_groups(&term_->coordinator.holds());

@@ -64,7 +64,7 @@ class Terms final : public TermListener {
         return node_.gate.hold_term() == nullptr ? nullptr : term_.get();
     }
     // On any node.
-    std::int64_t new_producer_id() { return producer_ids_.next(node_.env.clock.wall_unix_ms()); }
+    std::int64_t new_producer_id();
 
     void on_term_started(const LeaderServices& services, Group& fibers) override;
     void on_term_ended() override;

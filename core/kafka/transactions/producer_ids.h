@@ -12,6 +12,8 @@ class ProducerIds {
     ProducerIds(std::uint64_t node_index, std::uint64_t random)
         : node_bits_(node_bits_of(node_index)), counter_(random) {}
 
+    void set_node_index(std::uint64_t node_index) { node_bits_ = node_bits_of(node_index); }
+
     std::int64_t next(std::uint64_t unix_ms) {
         counter_ = (counter_ + 1) % (1u << COUNTER_BITS);
         // The clock may step back.

@@ -56,6 +56,13 @@ foreach(name settings reload reused_journal truncated_cluster forced_election fi
   add_test(NAME process.${name} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/${name}_test.py ${CMAKE_BINARY_DIR}/bin)
   set_tests_properties(process.${name} PROPERTIES TIMEOUT 300)
 endforeach()
+foreach(part Quick Slow)
+  string(TOLOWER ${part} name)
+  add_test(NAME process.member_changes_${name}
+    COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/member_changes_test.py ${CMAKE_BINARY_DIR}/bin ${part})
+  set_tests_properties(process.member_changes_${name} PROPERTIES TIMEOUT 300)
+endforeach()
+set_tests_properties(process.member_changes_slow PROPERTIES LABELS full)
 add_test(NAME process.package_scripts COMMAND ${PROCESS_DIR}/broker/package_scripts_test.sh)
 add_test(NAME process.dashboard COMMAND ${PROCESS_DIR}/broker/dashboard_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dashboard PROPERTIES TIMEOUT 300)

@@ -86,7 +86,7 @@ for config in (
     {"ws_origins": ["example.org"]},
     {"leader_priority": []},
     {"peers": []},
-    {"peers": [peer, {"node_id": 1, "addr": "b.example:7189"}]},
+    {"join": True, "peers": [{"node_id": number, "addr": f"n{number}.example:7189"} for number in range(9)]},
     {"peers": [{"node_id": 0}]},
     {"peers": [peer | {"adr": "b.example:7189"}]},
 ):

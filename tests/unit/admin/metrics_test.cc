@@ -112,6 +112,10 @@ mortarmq_leader_epoch 3
 # HELP mortarmq_quorum_state 0 healthy, 1 soft (a follower is away or behind), 2 read-only (no leader, or it can commit nothing).
 # TYPE mortarmq_quorum_state gauge
 mortarmq_quorum_state 0
+# HELP mortarmq_cluster_nodes Members by their role: voter, leaving or learner. Present once the members have been changed.
+# TYPE mortarmq_cluster_nodes gauge
+# HELP mortarmq_learner_missing_bytes An estimate of what a learner has yet to copy. Only the leader has it.
+# TYPE mortarmq_learner_missing_bytes gauge
 # HELP mortarmq_topic_messages_produced_total Messages committed since the topic was created.
 # TYPE mortarmq_topic_messages_produced_total counter
 mortarmq_topic_messages_produced_total{topic="orders"} 18

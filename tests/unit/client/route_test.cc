@@ -83,6 +83,15 @@ TEST(Route, tries_each_address_once_before_it_pauses) {
     EXPECT_EQ(order, "abcabcabcabc");
 }
 
+TEST(Route, keeps_the_given_addresses_and_the_latest_members) {
+    Route route({"a", "b"}, Rng(3));
+    route.set_members("b,c,d");
+    route.set_members("");
+    EXPECT_EQ(route.addresses(), (std::vector<std::string>{"a", "b", "c", "d"}));
+    route.set_members("d,e");
+    EXPECT_EQ(route.addresses(), (std::vector<std::string>{"a", "b", "d", "e"}));
+}
+
 TEST(Route, the_pause_ends_at_2_s_and_stays_random) {
     Route route({"a"}, Rng(3));
     next_failures(route, 10);

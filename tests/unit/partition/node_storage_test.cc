@@ -60,7 +60,7 @@ class StorageRecovery : public sim::SimFixture {
                               const std::function<void(Fiber&, NodeStorage&)>& body) {
         Result<void> result;
         run_on(node_, [&](Fiber& fiber) {
-            NodeStorage storage(env_, {SELF, member_count, 64});
+            NodeStorage storage(env_, {SELF, member_count, {}, 64});
             result = storage.open_metadata(fiber);
             if (result.ok()) result = storage.open_partitions(fiber, commits_);
             if (result.ok()) body(fiber, storage);

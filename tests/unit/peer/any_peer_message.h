@@ -32,8 +32,8 @@ using AllPeerMessages =
                  peer::Ping, peer::Heartbeat, peer::HeartbeatOk, peer::Release, peer::PreVote,
                  peer::PreVoteReply, peer::Prepare, peer::PromiseGiven, peer::Install,
                  peer::Installed, peer::Refused, peer::Stamps, peer::Settings, peer::Terms,
-                 peer::Kafka, peer::Offline, peer::Append, peer::Flushed, peer::LogGap, peer::Fetch,
-                 peer::Fetched, peer::EpochEnd, peer::EpochEndReply, peer::Snapshot,
-                 peer::SnapshotReply, peer::Probe, peer::ProbeReply>;
+                 peer::Kafka, peer::Offline, peer::Members, peer::Append, peer::Flushed,
+                 peer::LogGap, peer::Fetch, peer::Fetched, peer::EpochEnd, peer::EpochEndReply,
+                 peer::Snapshot, peer::SnapshotReply, peer::Probe, peer::ProbeReply>;
 
 }  // namespace mortar::testing

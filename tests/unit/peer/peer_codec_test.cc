@@ -295,6 +295,8 @@ void each_message(Draw& draw, Visit visit) {
     visit(Kafka{draw.bytes(), draw.bytes()});
     visit(Terms{install.cluster_id, {{LeaderEpoch(0), epoch, sequence.value, true}}});
     visit(Offline{epoch, {{key, draw.end(), sequence, Sequence(1), Sequence(2)}}});
+    visit(Members{
+        epoch, NodeId(1), {7, {{NodeId(1), "a:1"}, {NodeId(4), "b:1", 1, false}}, {NodeId(2)}}});
     visit(append);
     visit(flushed);
     visit(LogGap{epoch, key, draw.end()});
@@ -322,7 +324,7 @@ TEST(PeerCodec, what_was_encoded_decodes_to_the_same) {
             ASSERT_TRUE(again.ok()) << again.error().to_string();
             EXPECT_EQ(to_hex(*again), to_hex(frame));
         });
-        EXPECT_EQ(count, 32);
+        EXPECT_EQ(count, 33);
     }
 }
 
@@ -423,7 +425,7 @@ TEST(PeerCodec, refusals_name_the_field) {
               "IDENTITY listen_client: longer than an address may be");
     EXPECT_EQ(refusal<PreVoteReply>("0000000000000001 02 00 0000000000000001"),
               "PRE_VOTE_REPLY is_yes: neither 0 nor 1");
-    EXPECT_EQ(refusal<Refused>("1F 0000000000000001"), "REFUSED op: not a known op");
+    EXPECT_EQ(refusal<Refused>("7F 0000000000000001"), "REFUSED op: not a known op");
     const std::string head = repeated("00", 32) + "00";
     const std::string copy = repeated("00", 4 + 16 + 8);
     EXPECT_EQ(refusal<PromiseGiven>(head + "00000001" + copy + "04 0000000000000000"),

@@ -205,6 +205,17 @@ TEST(Choice, of_five_needs_a_fourth_vote_beside_a_torn_copy) {
     EXPECT_EQ(taken(choose(votes, 5)), "2:10");
 }
 
+// Nodes 1 and 2 confirmed record 10 while there were three voters. Node 1 has lost it to a corruption.
+TEST(Choice, of_an_even_number_relies_on_only_half_of_them) {
+    std::vector<NodePromise> votes = {holds(1, 4, {UNCERTAIN, 9}), holds(3, 4, {INTACT, 9}),
+                                      holds(4, 4, {INTACT, 9})};
+    EXPECT_EQ(choose(votes, 4).outcome, ChoiceOutcome::UNCLEAN);
+    votes.push_back(holds(2, 4, {INTACT, 10}));
+    EXPECT_EQ(taken(choose(votes, 4)), "2:10");
+    EXPECT_EQ(choose({holds(1, 4, {FAULTY, 10}), holds(2, 4, {INTACT, 9})}, 2).outcome,
+              ChoiceOutcome::UNCLEAN);
+}
+
 // Nodes 1 to 3 have confirmed record 10. One node may have lost data, and each of the others may be missing or look torn.
 TEST(Choice, of_five_keeps_a_committed_record_within_the_fault_budget) {
     std::size_t chosen_count = 0;

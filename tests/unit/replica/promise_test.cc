@@ -62,6 +62,21 @@ TEST(Promise, is_the_bytes_that_its_header_names) {
     EXPECT_EQ(decode_promise(file_of(2, SAMPLE_CHECKED)).value(), sample());
 }
 
+TEST(Promise, of_version_3_ends_with_the_members) {
+    const ByteVector file = file_of(3,
+                                    "0002ab000000000000000000000000000000"
+                                    "000000000000000700020000000000000006000200000000"
+                                    "0000000502"
+                                    "000200030003613a31"
+                                    "000401000003623a31"
+                                    "00010001");
+    const Promise promise = decode_promise(file).value();
+    const ClusterMembership expected{
+        5, {{NodeId(2), "a:1", 0, true, true}, {NodeId(4), "b:1", 1, false, false}}, {NodeId(1)}};
+    EXPECT_EQ(promise.membership, expected);
+    EXPECT_EQ(to_hex(encode_promise(promise)), to_hex(file));
+}
+
 // A one-node folder of the first version: its node was its own leader.
 TEST(Promise, of_version_1_was_made_to_the_node_itself_and_installed) {
     const ByteVector file = file_of(1, "0002ab0000000000000000000000000000000000000000000007");
@@ -92,7 +107,7 @@ TEST(Promise, refuses_every_cut_every_flipped_byte_and_a_longer_file) {
     longer.push_back(std::byte{0});
     EXPECT_TRUE(decode_promise(longer).is(ErrorCode::DAMAGED));
     ByteVector newer = file;
-    newer[4] = std::byte{3};
+    newer[4] = std::byte{4};
     EXPECT_TRUE(decode_promise(newer).is(ErrorCode::UNSUPPORTED_FORMAT));
     ByteVector zero = file;
     zero[4] = std::byte{0};

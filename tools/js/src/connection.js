@@ -1,6 +1,6 @@
 // One connection to one node. Requests are pipelined and get their responses in order. Nothing is resent here.
 import { isTcpUrl } from "./addresses.js";
-import { FieldReader, LENGTH_BYTES, NO_BYTES, encodeText } from "./bytes.js";
+import { FieldReader, LENGTH_BYTES, NO_BYTES, decodeText, encodeText } from "./bytes.js";
 import { MortarError, connectionClosed, isConnectionLoss, messageOf } from "./errors.js";
 import { Declare, FRAME_TIME_LIMIT_MS, Op, connectFrame, declareFrame, pingFrame, readError, readMessage, readNotice } from "./protocol.js";
 import { LARGE_FRAME_BYTES } from "./stall_detector.js";
@@ -32,6 +32,7 @@ const meansUnavailable = (error) => [
 /**
  * @typedef {object} ConnectionEvents
  * @property {(error: MortarError) => void} onEnd after every pending request has failed with CONNECTION_CLOSED
+ * @property {(addresses: string[]) => void} [onMembers] the TCP addresses of a cluster whose nodes have been changed
  * @property {() => void} [onReady] the node is the leader
  * @property {() => void} [onStalled] the last chance to send something before the connection is closed as dead
  * @property {(message: import("./protocol.js").MessageFrame) => void} [onMessage]
@@ -149,8 +150,9 @@ export class Connection {
 
   /** @type {(token: Uint8Array, clientName: Uint8Array) => void} */
   #shakeHands(token, clientName) {
-    this.send(connectFrame(this.version, token, clientName), (error) => {
+    this.send(connectFrame(this.version, token, clientName), (error, result) => {
       if (error) return this.end(error);
+      if (result.left > 2) this.#events.onMembers?.(decodeText(result.bytes(result.u16())).split(","));
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {

@@ -87,6 +87,9 @@ export class LeaderSearch {
     try {
       /** @type {Connection} */
       const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
+        onMembers: (addresses) => {
+          if (isTcpUrl(candidate.url)) for (const address of addresses) this.#settings.addressBook.learn(address);
+        },
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();

@@ -1,6 +1,7 @@
 // The options and help of `leader`, `broker`, `cluster` and `top`.
 #include "tools/programs/cli/arguments.h"
 #include "tools/programs/cli/cluster_init.h"
+#include "tools/programs/cli/cluster_members.h"
 #include "tools/programs/cli/force_leader.h"
 #include "tools/programs/cli/local_command.h"
 
@@ -123,6 +124,23 @@ void add_cluster_renew(cmdline::App& cluster, Invocation& invocation) {
                  "\nColumns: node_id, certificate, expires.\n");
 }
 
+void add_cluster_prepare(cmdline::App& cluster, Invocation& invocation) {
+    cmdline::App& command = *cluster.add_subcommand(
+        "prepare", "write the configuration, key and certificate of a further node");
+    ClusterFiles& arguments = bind_local_command(command, invocation, cluster_prepare);
+    command
+        .add_option("HOST", arguments.hosts,
+                    "its name or IP address, with an optional :PORT for clients (7188)")
+        ->required();
+    add_cluster_file_options(command, arguments, "directory that `cluster init` created");
+    set_examples(command,
+                 "  mortarmq cluster prepare mq4\n"
+                 "  mortarmq cluster prepare 10.0.0.4 --dir production\n"
+                 "\nNeeds no broker. Writes the next node directory with the settings of the last "
+                 "one, and prints the\ncommand that adds the node.\n"
+                 "\nColumns: node_id, directory, expires, address.\n");
+}
+
 void add_cluster_upgrade(cmdline::App& cluster, Invocation& invocation) {
     cmdline::App& command = *cluster.add_subcommand(
         "upgrade", "raise the storage format; this ends rollback to older releases");
@@ -141,11 +159,15 @@ void add_cluster(cmdline::App& app, Invocation& invocation) {
     cluster.require_subcommand(1, 1);
     add_cluster_init(cluster, invocation);
     add_cluster_renew(cluster, invocation);
+    add_cluster_prepare(cluster, invocation);
+    add_cluster_member_commands(cluster, invocation);
     add_cluster_upgrade(cluster, invocation);
     add_cluster_force_leader(cluster, invocation);
     set_examples(cluster,
                  "  mortarmq cluster init mq1 mq2 mq3\n"
                  "  mortarmq cluster renew\n"
+                 "  mortarmq cluster members\n"
+                 "  mortarmq cluster change --add 4=mq4:7189 --remove 1\n"
                  "  mortarmq cluster upgrade\n");
 }
 

@@ -219,6 +219,10 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
         return refuse("give --config FILE of the node, or --data-dir DIR for a single node");
     const Result<Config> config = settings.load();
     if (!config.ok()) return refuse(config.error().detail);
+    if (config->join)
+        return refuse(
+            "a restore founds a new cluster: remove join from the configuration, and list 1, 3 or "
+            "5 nodes in peers");
     Result<ArchiveInput> input = ArchiveInput::open(arguments.file);
     if (!input.ok()) return refuse_archive(arguments.file, input.error());
     if (!become_owner_of(config->data_dir))

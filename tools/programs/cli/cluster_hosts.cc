@@ -141,6 +141,12 @@ std::string ClusterHost::listen_address(NodePort port) const {
     return ClusterHost{wildcard, client_port}.address(port);
 }
 
+Result<ClusterHost> parse_further_host(const std::string& argument, NodePort last_port) {
+    Result<ClusterHost> host = parse_cluster_host(argument, last_port);
+    if (host.ok()) return host;
+    return bad_host(fmt::format("invalid host '{}': {}", argument, host.error().detail));
+}
+
 Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments,
                                                      NodePort last_port) {
     if (arguments.size() < CLUSTER_NODE_COUNT_MIN || !is_cluster_size(arguments.size())) {
@@ -148,15 +154,13 @@ Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::stri
     }
     std::vector<ClusterHost> hosts;
     for (const std::string& argument : arguments) {
-        const Result<ClusterHost> host = parse_cluster_host(argument, last_port);
-        if (!host.ok())
-            return bad_host(fmt::format("invalid host '{}': {}", argument, host.error().detail));
+        const ClusterHost host = MORTAR_TRY(parse_further_host(argument, last_port));
         for (std::size_t i = 0; i < hosts.size(); ++i) {
-            const std::string conflict = host_conflict(hosts[i], *host, last_port);
+            const std::string conflict = host_conflict(hosts[i], host, last_port);
             if (!conflict.empty())
                 return bad_host(fmt::format("'{}' and '{}' {}", arguments[i], argument, conflict));
         }
-        hosts.push_back(*host);
+        hosts.push_back(host);
     }
     return hosts;
 }

@@ -26,6 +26,7 @@ struct ClusterHost {
     std::string listen_address(NodePort port) const;
 };
 
+Result<ClusterHost> parse_further_host(const std::string& argument, NodePort last_port);
 // Three or five hosts that can reach each other and whose ports, from CLIENT to last_port, do not overlap.
 Result<std::vector<ClusterHost>> parse_cluster_hosts(const std::vector<std::string>& arguments,
                                                      NodePort last_port);

@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <set>
 
+#include "core/base/cluster_membership.h"
 #include "core/base/hash.h"
 #include "core/base/shell_word.h"
 #include "core/node/config.h"
@@ -188,19 +189,82 @@ Result<nlohmann::ordered_json> write_cluster(const ClusterFiles& arguments,
 // Up to the last one that exists, so that a missing one before it is reported.
 std::size_t count_node_directories(const std::filesystem::path& root) {
     std::error_code ignored;
-    std::size_t count = NODE_COUNT_MAX;
+    std::size_t count = REMOVED_COUNT_MAX;
     while (count > CLUSTER_NODE_COUNT_MIN &&
            !std::filesystem::exists(root / node_directory(count - 1), ignored))
         --count;
     return count;
 }
 
-Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
-    const std::filesystem::path root = arguments.directory;
+Result<tls::Credentials> read_authority(const std::filesystem::path& root) {
     tls::Credentials authority;
     authority.key_pem = MORTAR_TRY(read_text_file(root / AUTHORITY_KEY_PATH, PEM_FILE_BYTES_MAX));
     authority.certificate.pem =
         MORTAR_TRY(read_text_file(root / AUTHORITY_CERTIFICATE_PATH, PEM_FILE_BYTES_MAX));
+    return authority;
+}
+
+// The settings of the node before it, with its own addresses. The newest nodes in peers are the likeliest to be members.
+Result<std::string> further_configuration(const std::string& earlier_text, const Config& earlier,
+                                          const ClusterHost& own, std::size_t node_id) {
+    nlohmann::ordered_json config = nlohmann::ordered_json::parse(earlier_text, nullptr, false);
+    if (!config.is_object() || !config.contains("peers"))
+        return make_error(ErrorCode::INVALID_ARGUMENT,
+                          "the last broker.json is no plain JSON with peers");
+    nlohmann::ordered_json& peers = config["peers"];
+    if (peers.size() == MEMBER_COUNT_MAX) peers.erase(0);
+    peers.push_back({{"node_id", node_id}, {"addr", own.address(NodePort::PEER)}});
+    config.erase("leader_priority");
+    config["node_id"] = node_id;
+    config["join"] = true;
+    config["listen_client"] = own.listen_address(NodePort::CLIENT);
+    config["listen_peer"] = own.listen_address(NodePort::PEER);
+    config["listen_admin"] = own.listen_address(NodePort::ADMIN);
+    if (!earlier.listen_kafka.empty()) {
+        config["listen_kafka"] = own.listen_address(NodePort::KAFKA);
+        config["advertise_kafka"] = own.address(NodePort::KAFKA);
+    }
+    // A node may take the address of one that has been removed.
+    for (std::size_t i = peers.size() - 1; i-- > 0;) {
+        if (peers[i]["addr"] == peers.back()["addr"]) peers.erase(i);
+    }
+    return config.dump(2) + "\n";
+}
+
+// Returns its row.
+Result<nlohmann::ordered_json> write_further_node(const ClusterFiles& arguments) {
+    const std::filesystem::path root = arguments.directory;
+    const tls::Credentials authority = MORTAR_TRY(read_authority(root));
+    const std::size_t index = count_node_directories(root);
+    const std::filesystem::path last = root / node_directory(index - 1);
+    const std::string text = MORTAR_TRY(read_text_file(last / "broker.json", CONFIG_BYTES_MAX));
+    const Config earlier = MORTAR_TRY(parse_config(text, {}, (last / "broker.json").string()));
+    const ClusterHost host = MORTAR_TRY(parse_further_host(
+        arguments.hosts.front(), earlier.listen_kafka.empty() ? NodePort::ADMIN : NodePort::KAFKA));
+    const tls::Credentials node =
+        MORTAR_TRY(tls::issue_certificate(authority, fmt::format("MortarMQ node {}", index + 1),
+                                          certified_hosts(host), arguments.certificate_days));
+    std::vector<FileToWrite> files = {{"ca.pem", authority.certificate.pem, PUBLIC_MODE},
+                                      {"node.pem", node.certificate.pem, PUBLIC_MODE},
+                                      {"node.key", node.key_pem, SECRET_MODE}};
+    const std::string config = MORTAR_TRY(further_configuration(text, earlier, host, index + 1));
+    files.push_back({"broker.json", config, PUBLIC_MODE});
+    for (const char* secret : {"peer.key", "client.sha256"}) {
+        const std::string contents = MORTAR_TRY(read_text_file(last / secret, PEM_FILE_BYTES_MAX));
+        files.push_back({secret, contents, SECRET_MODE});
+    }
+    const std::filesystem::path directory = root / node_directory(index);
+    MORTAR_TRY(create_file_set(directory, files));
+    return nlohmann::ordered_json{{"node_id", index + 1},
+                                  {"directory", directory.string()},
+                                  {"expires", node.certificate.expires_on},
+                                  {"address", host.address(NodePort::CLIENT)},
+                                  {"peer_address", host.address(NodePort::PEER)}};
+}
+
+Result<nlohmann::ordered_json> renew_cluster(const ClusterFiles& arguments) {
+    const std::filesystem::path root = arguments.directory;
+    const tls::Credentials authority = MORTAR_TRY(read_authority(root));
     std::vector<FileToWrite> files;
     nlohmann::ordered_json rows = nlohmann::ordered_json::array();
     const std::size_t node_count = count_node_directories(root);
@@ -303,6 +367,22 @@ int cluster_init(const GlobalOptions& options, const ClusterFiles& arguments) {
     print_table(options, {"node_id", "directory", "expires", "address"}, *rows);
     warn_of_long_validity(arguments);
     print_next_steps(arguments, *hosts);
+    return EXIT_DONE;
+}
+
+int cluster_prepare(const GlobalOptions& options, const ClusterFiles& arguments) {
+    if (arguments.hosts.size() != 1)
+        return refuse("give one host, and repeat the command for the next");
+    const Result<nlohmann::ordered_json> row = write_further_node(arguments);
+    if (!row.ok()) return refuse(row.error().detail);
+    print_table(options, {"node_id", "directory", "expires", "address"}, *row);
+    warn_of_long_validity(arguments);
+    const std::string added = fmt::format("{}={}", row->at("node_id").get<std::size_t>(),
+                                          row->at("peer_address").get<std::string>());
+    print_stderr(
+        "\nCopy that directory to its host, and start the node as you did the others. Then add "
+        "it:\n  mortarmq cluster change --add {}\n",
+        shell_word(added));
     return EXIT_DONE;
 }
 

@@ -4,11 +4,14 @@
 
 #include <filesystem>
 
+#include "core/node/addresses.h"
 #include "core/node/data_folder.h"
 #include "core/node/spare_disk.h"
 #include "core/replica/forced_election.h"
+#include "core/replica/member_changes.h"
 #include "core/replica/offline_mark.h"
 #include "io-real/real_env.h"
+#include "tools/programs/cli/cluster_members.h"
 #include "tools/programs/cli/directory_owner.h"
 #include "tools/programs/cli/local_command.h"
 #include "tools/programs/cli/table.h"
@@ -22,6 +25,7 @@ struct ForceLeader {
     std::string config_path;
     std::string data_dir;
     bool accepts_loss = false;
+    std::vector<std::string> survivors;
 };
 
 Result<Promise> load_own_state(Fiber& fiber, Disk& disk, const Config& config) {
@@ -31,7 +35,8 @@ Result<Promise> load_own_state(Fiber& fiber, Disk& disk, const Config& config) {
                           "this node is blank: its directory is new, or an older copy than "
                           "another node's. Run the command on a node that has replica/state");
     }
-    if (state->node_id != config.node_id || state->member_count != config.peers.size()) {
+    if (state->node_id != config.node_id ||
+        (!state->membership && state->member_count != config.peers.size())) {
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           fmt::format("the directory belongs to node {} of a cluster of {}, which "
                                       "is not the node that the configuration describes",
@@ -40,15 +45,31 @@ Result<Promise> load_own_state(Fiber& fiber, Disk& disk, const Config& config) {
     return *state;
 }
 
-Result<Promise> assess_or_force(Fiber& fiber, Env& env, const Config& config, bool accepts_loss) {
+// The state with which the node will stand.
+Result<Promise> load_forced_state(Fiber& fiber, Disk& disk, const Config& config,
+                                  const ForceLeader& arguments) {
+    Promise state = MORTAR_TRY(load_own_state(fiber, disk, config));
+    if (arguments.survivors.empty()) return state;
+    std::vector<NodeId> survivors;
+    for (const std::string& text : arguments.survivors)
+        survivors.push_back(MORTAR_TRY(parse_node_id(text)));
+    if (std::ranges::count(survivors, config.node_id) == 0)
+        return make_error(ErrorCode::INVALID_ARGUMENT, "--members must include this node");
+    state.membership =
+        MORTAR_TRY(keep_only(state.membership.value_or(configured_members(config)), survivors));
+    return state;
+}
+
+Result<Promise> assess_or_force(Fiber& fiber, Env& env, const Config& config,
+                                const ForceLeader& arguments) {
     // Opening the directory would write an identity into one that has none.
-    Result<Promise> state = load_own_state(fiber, env.disk, config);
-    if (!state.ok() || !accepts_loss) return state;
+    Result<Promise> state = load_forced_state(fiber, env.disk, config, arguments);
+    if (!state.ok() || !arguments.accepts_loss) return state;
     const Result<std::unique_ptr<DataFolder>> locked = DataFolder::open(fiber, env, config, false);
     if (locked.is(ErrorCode::LOCKED))
         return make_error(ErrorCode::LOCKED, "the node is running; stop it first");
     if (!locked.ok()) return locked.error();
-    state = load_own_state(fiber, env.disk, config);
+    state = load_forced_state(fiber, env.disk, config, arguments);
     SpareDisk disk(env.disk, env.disk, env.log);
     disk.spares().load(fiber);
     if (state.ok()) MORTAR_TRY(permit_forced_election(fiber, disk, *state));
@@ -95,7 +116,7 @@ int force_leader(const GlobalOptions& options, const ForceLeader& arguments) {
     if (!settings.has_source()) return refuse("give --config FILE of the node");
     const Result<Config> config = settings.load();
     if (!config.ok()) return refuse(config.error().detail);
-    if (config->peers.size() <= 1) return refuse("a single node holds no election to force");
+    if (!is_clustered(*config)) return refuse("a single node holds no election to force");
     if (std::error_code ignored; !std::filesystem::is_directory(config->data_dir, ignored))
         return refuse("there is no data directory " + config->data_dir);
     if (!become_owner_of(config->data_dir))
@@ -108,19 +129,25 @@ int force_leader(const GlobalOptions& options, const ForceLeader& arguments) {
     Env env = (*real)->env();
     Result<Promise> state = make_error(ErrorCode::CANCELLED);
     (*real)->scheduler().spawn("cli.force", [&](Fiber& fiber) {
-        state = assess_or_force(fiber, env, *config, arguments.accepts_loss);
+        state = assess_or_force(fiber, env, *config, arguments);
         (*real)->scheduler().stop();
     });
     (*real)->run();
     (*real)->shutdown();
     if (!state.ok()) return refuse(config->data_dir + ": " + state.error().detail);
     print_possible_loss(*state);
-    print_stderr("{}\n",
-                 arguments.accepts_loss
-                     ? "Now start the other remaining nodes, and then this one. It needs "
-                       "a majority of the nodes to run, but the others may have empty directories."
-                     : "Nothing was changed. To go on, stop this node and repeat the "
-                       "command with --accept-data-loss.");
+    if (!arguments.survivors.empty())
+        print_stderr(
+            "All nodes but those of --members are removed, and must never be started again.\n");
+    const char* next_step =
+        arguments.survivors.empty()
+            ? "Now start the other remaining nodes, and then this one. It needs "
+              "a majority of the nodes to run, but the others may have empty directories."
+            : "Run the same command on the other nodes of --members, and then start them all.";
+    print_stderr("{}\n", arguments.accepts_loss
+                             ? next_step
+                             : "Nothing was changed. To go on, stop this node and repeat the "
+                               "command with --accept-data-loss.");
     print_table(options, {"result", "node", "installed_epoch", "marks"},
                 {{"result", arguments.accepts_loss ? "forced" : "assessed"},
                  {"node", state->node_id.value},
@@ -143,6 +170,12 @@ void add_cluster_force_leader(cmdline::App& cluster, Invocation& invocation) {
         .add_option("--data-dir", arguments.data_dir,
                     "data directory, if it is not that of the configuration")
         ->type_name("DIR");
+    command
+        .add_option("--members", arguments.survivors,
+                    "keep only these nodes, if no majority of the present ones can run; give it on "
+                    "each of them")
+        ->type_name("ID")
+        ->delimiter(',');
     command.add_flag("--accept-data-loss", arguments.accepts_loss,
                      "do it; without this flag, the command only says what may be lost");
     set_examples(

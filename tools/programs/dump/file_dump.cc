@@ -162,6 +162,11 @@ Dumped dump_promise(ByteSpan bytes, const std::string& path) {
               << " promised_to=" << promise->promised_to.value
               << " installed_epoch=" << promise->installed_epoch.value
               << " member_count=" << promise->member_count << "\n";
+    const ClusterMembership membership = promise->membership.value_or(ClusterMembership{});
+    for (const ClusterMember& member : membership.members) {
+        std::cout << "member node_id=" << member.node_id.value << " addr=" << member.addr
+                  << " role=" << member.role() << "\n";
+    }
     for (const LogMark& mark : promise->marks) {
         std::cout << "mark topic_id=" << mark.log.topic_id.value
                   << " partition=" << mark.log.partition.value

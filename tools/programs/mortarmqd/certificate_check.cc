@@ -42,7 +42,7 @@ class CertificateCheck {
     using Kind = tls::ChainFault::Kind;
     using Severity = CertificateProblem::Severity;
 
-    bool has_tls_peers() const { return config_.peers.size() > 1 && config_.tls_peer != "off"; }
+    bool has_tls_peers() const { return is_clustered(config_) && config_.tls_peer != "off"; }
     // With `allow`, the nodes use TLS only once one of them is set to `prefer`.
     Severity peer_severity() const {
         return has_tls_peers() && config_.tls_peer != "allow" ? Severity::CERTAIN
@@ -150,7 +150,7 @@ class CertificateCheck {
 
     void check_names() {
         if (has_tls_peers()) check_name(peer_severity(), own_.addr, "this node's host in peers");
-        const bool is_cluster = config_.peers.size() > 1;
+        const bool is_cluster = is_clustered(config_);
         if (config_.tls_client != "off" && !own_.client_addr.empty()) {
             check_name(Severity::LIKELY, own_.client_addr, "this node's client_addr in peers");
         } else if (config_.tls_client != "off" && is_cluster) {

@@ -46,9 +46,9 @@ std::size_t reserve_for(const Config& config) {
     std::size_t reserve = count_open_descriptors() + SPARE_DESCRIPTORS + 2 * LISTENERS +
                           RealDisk::OTHER_DESCRIPTORS_MAX + REFUSING_COUNT_MAX +
                           2 * HTTP_CONNECTION_COUNT_MAX;
-    if (config.peers.size() > 1) {
-        reserve += peer::UNAUTHENTICATED_COUNT_MAX +
-                   (config.peers.size() - 1) * DESCRIPTORS_PER_PEER +
+    if (is_clustered(config)) {
+        const std::size_t node_count = config.join ? MEMBER_COUNT_MAX : config.peers.size();
+        reserve += peer::UNAUTHENTICATED_COUNT_MAX + (node_count - 1) * DESCRIPTORS_PER_PEER +
                    std::size_t{RealNet::RESOLVERS_MAX} * DESCRIPTORS_PER_RESOLVER;
     }
     return reserve;

@@ -132,7 +132,8 @@ int check_config(const Config& config) {
             MORTAR_TRY(mortar::refuse_newer_formats(fiber, disk));
             const auto state = mortar::load_promise(fiber, disk);
             if (state.ok()) return {};
-            if (!state.is(ErrorCode::DAMAGED) || config.peers.size() <= 1) return state.error();
+            if (!state.is(ErrorCode::DAMAGED) || !mortar::is_clustered(config))
+                return state.error();
             mortar::cli::print_stderr(
                 "mortarmqd: warning: replica/state is corrupt; the node will rejoin like a new "
                 "one\n");

@@ -163,7 +163,7 @@ Result<Config> Settings::load() const {
                          listeners.end());
     }
     Config config = MORTAR_TRY(parse_config(text, overrides, path));
-    if (arguments_.dev && config.peers.size() > 1)
+    if (arguments_.dev && is_clustered(config))
         return bad_setting(fmt::format("{} runs a single node, but MORTARMQ_PEERS names a cluster",
                                        arguments_.test ? "--test" : "--dev"));
     if (arguments_.allows_anonymous) MORTAR_TRY(allow_anonymous_clients(config));

@@ -35,7 +35,9 @@ ByteVector http_refusal() {
 std::vector<std::string> other_nodes_hosts(const Config& config) {
     std::vector<std::string> hosts;
     for (const PeerConfig& peer : config.peers) {
-        if (peer.node_id != config.node_id) hosts.push_back(parse_address(peer.addr).value().host);
+        // An empty list would ask for no certificate.
+        if (peer.node_id != config.node_id || (config.join && config.peers.size() == 1))
+            hosts.push_back(parse_address(peer.addr).value().host);
     }
     return hosts;
 }
@@ -105,8 +107,14 @@ void TlsPorts::install(BrokerOptions& options) {
     options.nets.websocket = add(config.tls_ws, {.name = "ws", .plain_refusal = http_refusal()});
     install_kafka(options);
     options.nets.admin = add(config.tls_admin, {.name = "admin", .plain_refusal = http_refusal()});
-    options.nets.peer =
-        add(config.tls_peer, {.name = "peer", .client_hosts = other_nodes_hosts(config)});
+    // A node with join may first hear of the members from a host that it does not know. The peer key still guards the port.
+    tls::ServerNet* const peer_net =
+        add(config.tls_peer, {.name = "peer",
+                              .client_hosts = other_nodes_hosts(config),
+                              .accepts_other_hosts = config.join});
+    options.nets.peer = peer_net;
+    if (peer_net != nullptr)
+        options.on_peer_host = std::bind_front(&tls::ServerNet::allow_client_host, peer_net);
     options.tls_expires_unix_s = [this] { return context_->expires_unix_s(); };
 }
 
@@ -125,7 +133,7 @@ void TlsPorts::install_kafka(BrokerOptions& options) {
     }
 }
 
-Net* TlsPorts::add(const std::string& mode, tls::PortPolicy policy) {
+tls::ServerNet* TlsPorts::add(const std::string& mode, tls::PortPolicy policy) {
     if (mode == "off") return nullptr;
     policy.allows_plain = mode == "allow" || mode == "prefer";
     policy.dials_tls = mode != "allow";

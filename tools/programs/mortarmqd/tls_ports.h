@@ -44,7 +44,7 @@ class TlsPorts {
     void set_context(std::shared_ptr<const tls::Context> context) { context_ = std::move(context); }
 
   private:
-    Net* add(const std::string& mode, tls::PortPolicy policy);
+    tls::ServerNet* add(const std::string& mode, tls::PortPolicy policy);
     void install_kafka(BrokerOptions& options);
 
     Env env_;

@@ -51,7 +51,8 @@ DescribeQuorumResponse::Partition describe_quorum(Call& call, NodeId leader) {
         quorum.voters.push_back(
             {voter.value, end.ok() ? static_cast<std::int64_t>(end->value) : -1});
     };
-    for (const PeerConfig& peer : node.config.peers) {
+    // A copy, because the members can change while this waits.
+    for (const PeerConfig& peer : std::vector(node.config.peers)) {
         if (peer.node_id != leader) ask(peer.node_id);
     }
     ask(leader);  // last, so that no follower seems to be ahead of it

@@ -43,6 +43,7 @@ _BROKER_FRAME_SECONDS = 45.0
 _PING_SECONDS = 15.0
 _NO_QUORUM_SECONDS = 5.0
 _REPORT_OUTAGE_SECONDS = 5.0
+_IDLE_REDIAL_SECONDS = 3.0  # an idle link reconnects for this long, because the nodes of the cluster may have changed
 _UNANSWERED_MAX = 1024  # the broker stops reading there
 _REJECTED_ROUNDS = 3  # behind a load balancer, only one node may have a bad certificate
 NOT_LEADER = {CODES[name] for name in ("PRODUCER_EPOCH_STALE", "STALE_LEADER_EPOCH", "LEASE_EXPIRED")}
@@ -78,7 +79,7 @@ class Link:
         self._unanswered: deque[tuple[int, int, int, ResponseHandler, Any]] = deque()
         self.queued_bytes = self._written = self._delivered = 0  # offsets in the stream
         self._is_blocked = self._is_serving = False
-        self._moved_at = self._answered_at = self._dial_at = 0.0
+        self._moved_at = self._answered_at = self._dial_at = self._redial_until = 0.0
         self._no_quorum_since = self._down_since = math.inf
         self._is_outage_reported = False
         self._silences = 0  # large requests that timed out since one got its response
@@ -121,7 +122,7 @@ class Link:
             if self.is_up and not self._unanswered and self._loop.is_due(self._answered_at + _PING_SECONDS):
                 self.send(encode_frame(PING))
             return
-        if not self._dialer and is_needed and self._loop.is_due(self._dial_at):
+        if not self._dialer and (is_needed or self._loop.now < self._redial_until) and self._loop.is_due(self._dial_at):
             self._dialer = Dialer(self._loop, self._cluster.tls, self._on_connected, self._lose, self._on_rejected)
             self._dialer.start(self._route.address)
         if self._dialer:
@@ -141,6 +142,7 @@ class Link:
 
     def close(self) -> None:
         """Tells all unanswered requests, but not the owner."""
+        self._redial_until = 0.0
         self._disconnect("the connection was closed")
 
     def _on_connected(self, stream: Stream) -> None:
@@ -161,6 +163,7 @@ class Link:
         if isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
+            self._cluster.learn_members(response)
             self._admission.on_accepted()
         elif response.name == "AUTH_FAILED":
             self._on_token_refused(response)
@@ -298,6 +301,10 @@ class Link:
             self._loop.tick_again()
             return
         now, self.version = self._loop.now, WIRE_VERSION  # the next node may be newer
+        if is_fatal:
+            self._redial_until = 0.0
+        elif self.is_up:
+            self._redial_until = now + _IDLE_REDIAL_SECONDS
         if not self.is_up and (refused := self._admission.on_failed(self._route.address)):
             error, is_fatal = refused, True
         if not isinstance(error, TlsError):

@@ -37,6 +37,14 @@ def parse_addresses(addresses: str | Iterable[str]) -> list[str]:
     return result
 
 
+def _is_address(text: str) -> bool:
+    try:
+        split_address(text)
+    except ValueError:
+        return False
+    return True
+
+
 class Cluster:
     """What all connections of a client know. The application's threads may replace the token."""
 
@@ -44,6 +52,13 @@ class Cluster:
         self.addresses, self.token, self.tls, self.client_name = addresses, token, tls, client_name
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
+        self._given = addresses
+
+    def learn_members(self, connect_result: bytes) -> None:
+        """A cluster whose nodes have been changed names them. They replace those that it named before."""
+        if len(connect_result) > 2:
+            named = connect_result[2 : 2 + int.from_bytes(connect_result[:2], "big")].decode(errors="replace").split(",")
+            self.addresses = list(dict.fromkeys([*self._given, *filter(_is_address, named)]))
 
 
 class Route:
@@ -85,8 +100,4 @@ class Route:
         hint = re.match(r"leader node=\d+ addr=(\S+)", response)
         if not hint or hint[1] == self.address or (hint[1] == self._silent_hint and now < self._silent_until):
             return None
-        try:
-            split_address(hint[1])
-        except ValueError:
-            return None
-        return hint[1]
+        return hint[1] if _is_address(hint[1]) else None

@@ -43,7 +43,13 @@ Result<void> check_new_address(const std::string& addr, const ClusterMembership&
     const Result<ListenAddress> address = parse_address(addr);
     if (!address.ok()) return make_error(ErrorCode::OUT_OF_RANGE, address.error().detail);
     for (const ClusterMember& member : current.members) {
-        if (is_loopback(addr) || !is_loopback(member.addr)) continue;
+        if (is_loopback(addr) == is_loopback(member.addr)) continue;
+        if (is_loopback(addr)) {
+            return make_error(ErrorCode::OUT_OF_RANGE,
+                              "node " + std::to_string(member.node_id.value) + " at " +
+                                  member.addr + " cannot reach " + addr +
+                                  ": give the new node an address that other machines can reach");
+        }
         return make_error(ErrorCode::OUT_OF_RANGE,
                           addr + " cannot reach node " + std::to_string(member.node_id.value) +
                               " at " + member.addr +

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The commands that change a cluster's nodes. usage: member_changes_test.py BIN_DIRECTORY [TEST...]"""
 
+import ctypes
 import json
 import pathlib
 import re
@@ -18,6 +19,8 @@ from changing_cluster import change_arguments, edit_config, start_new_node
 from cluster_case import BIN, ClusterCase
 from cluster_init_test import free_port_range
 from local_cluster import ROOT_TOKEN, wait_until
+
+CLONE_NEWNET = 0x40000000
 
 
 class MemberCase(ClusterCase):
@@ -169,6 +172,81 @@ for await (const line of createInterface(process.stdin)) {{ await client.publish
         change = shlex.split(re.search(r"mortarmq (cluster change .*)", steps)[1])
         self.assertIn(f"4\tvoter\t127.0.0.5:{port + 1}\t0\tis in sync", self.run_program(*cli, *change, "--remove", 3))
         self.assertIn("node4/node.pem", self.run_program(BIN / "mortarmq", "cluster", "renew", "--dir", root))
+
+
+class Backups(MemberCase):
+    def back_up(self):
+        """The group `readers` has acknowledged the first of two messages."""
+        self.publish("b")
+        self.cli("consume", "t", "--group", "readers", "--count", 1)
+        archive = self.cluster.root / "cluster.mmb"
+        self.cli("backup", archive)
+        self.cluster.kill()
+        return archive
+
+    def restore(self, archive, count):
+        self.prepare(count)
+        for node in self.cluster.nodes:
+            self.cli("restore", archive, "--config", node.config)
+        self.cluster.start()
+        self.assertEqual(self.roles(), dict.fromkeys(range(1, count + 1), "voter"))
+        for _ in range(count // 2):
+            self.cluster.leader().kill()
+        self.publish("c")
+        self.assertEqual(self.stored(), ["a", "b", "c"])
+        self.assertEqual(self.cli("consume", "t", "--group", "readers", "--count", 2).split(), ["b", "c"])
+        self.cluster.kill()
+
+    def test_five_changed_nodes_are_restored_to_one_and_to_three(self):
+        self.start_with_message(3)
+        self.cli(*change_arguments([start_new_node(self.cluster) for _ in range(3)], self.cluster.nodes[:1]))
+        self.assertEqual(self.roles(), dict.fromkeys(range(2, 7), "voter"))
+        archive = self.back_up()
+        self.restore(archive, 1)
+        self.restore(archive, 3)
+
+    def test_one_node_is_restored_to_five(self):
+        self.start_with_message(1)
+        self.restore(self.back_up(), 5)
+
+    def test_a_configuration_with_join_is_refused(self):
+        self.start_with_message(1)
+        archive = self.back_up()
+        self.prepare(3)
+        node = self.cluster.nodes[0]
+        edit_config(node, join=True)
+        self.cli("restore", archive, "--config", node.config, code=2, says="remove join from the configuration")
+        self.assertFalse(node.data.exists())
+
+
+class Addresses(MemberCase):
+    """The test moves to a network namespace of its own, in which HOST is an address of this machine."""
+
+    HOST = "10.77.0.1"
+
+    def setUp(self):
+        original = self.enterContext(pathlib.Path("/proc/self/ns/net").open("rb"))
+        libc = ctypes.CDLL(None)
+        if libc.unshare(CLONE_NEWNET) != 0:
+            self.skipTest("this needs network namespaces")
+        self.addCleanup(libc.setns, original.fileno(), CLONE_NEWNET)
+        self.run_program("ip", "-batch", "-", input=f"link set lo up\naddr add {self.HOST}/32 dev lo\n")
+
+    def expect_refusal(self, own_host, new_host, reason):
+        self.start(1)
+        [node] = self.cluster.nodes
+        node.kill()
+        edit_config(node, join=True, listen_peer=f"{own_host}:7189", peers=[{"node_id": 1, "addr": f"{own_host}:7189"}])
+        node.start()
+        self.cli("cluster", "change", "--add", f"2={new_host}:7289", "--no-wait", code=4, says=reason)
+        self.assertEqual(self.roles(), {1: "voter"})
+        self.cli("cluster", "change", "--add", f"2={own_host}:7289", "--no-wait", says="has begun")
+
+    def test_a_loopback_address_is_refused_among_others(self):
+        self.expect_refusal(self.HOST, "127.0.0.1", f"node 1 at {self.HOST}:7189 cannot reach 127.0.0.1:7289")
+
+    def test_another_address_is_refused_among_loopback_addresses(self):
+        self.expect_refusal("127.0.0.1", self.HOST, f"{self.HOST}:7289 cannot reach node 1 at 127.0.0.1:7189")
 
 
 if __name__ == "__main__":

@@ -56,13 +56,20 @@ foreach(name settings reload reused_journal truncated_cluster forced_election fi
   add_test(NAME process.${name} COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/${name}_test.py ${CMAKE_BINARY_DIR}/bin)
   set_tests_properties(process.${name} PROPERTIES TIMEOUT 300)
 endforeach()
-foreach(part Quick Slow)
+foreach(part Quick Slow Backups Addresses)
   string(TOLOWER ${part} name)
   add_test(NAME process.member_changes_${name}
     COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/member_changes_test.py ${CMAKE_BINARY_DIR}/bin ${part})
-  set_tests_properties(process.member_changes_${name} PROPERTIES TIMEOUT 300)
+  set_tests_properties(process.member_changes_${name} PROPERTIES TIMEOUT 300 SKIP_REGULAR_EXPRESSION "OK [(]skipped")
 endforeach()
-set_tests_properties(process.member_changes_slow PROPERTIES LABELS full)
+set_tests_properties(process.member_changes_slow process.member_changes_backups PROPERTIES LABELS full)
+foreach(suite ChangedCluster ResumedChange ReleasedNode ReleasedCluster)
+  add_test(NAME process.member_fixtures_${suite}
+    COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/broker/member_fixtures_test.py ${CMAKE_BINARY_DIR}/bin ${suite})
+  set_tests_properties(process.member_fixtures_${suite} PROPERTIES TIMEOUT 900)
+endforeach()
+set_tests_properties(process.member_fixtures_ResumedChange process.member_fixtures_ReleasedNode process.member_fixtures_ReleasedCluster
+  PROPERTIES LABELS full)
 add_test(NAME process.package_scripts COMMAND ${PROCESS_DIR}/broker/package_scripts_test.sh)
 add_test(NAME process.dashboard COMMAND ${PROCESS_DIR}/broker/dashboard_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.dashboard PROPERTIES TIMEOUT 300)

@@ -5,8 +5,9 @@ import json
 import os
 from pathlib import Path
 
+from changing_cluster import edit_config, prepare_new_node
 from local_broker import free_ports
-from local_cluster import LocalCluster
+from local_cluster import LocalCluster, Node
 from relay import Relay
 
 HANG_MS = 3_600_000
@@ -27,8 +28,7 @@ class SlowCluster(LocalCluster):
                        for source, target in itertools.permutations(self.nodes, 2)}
         for node, port in zip(self.nodes, free_ports(count), strict=True):
             node.kafka = f"127.0.0.1:{port}"
-            node.environment = {"LD_PRELOAD": str(sync_library(programs)), "MORTAR_SLOW_SYNCS": str(self.root / f"{node.number}.sync"),
-                                "MORTAR_SYNC_LOG": str(self.root / f"{node.number}.synced")}
+            node.environment = self.environment_of(node)
             peers = [{"node_id": peer.number, "addr": peer.peer if peer is node else self.relays[node, peer].address}
                      for peer in self.nodes]
             config = json.loads(node.config.read_text()) | {"listen_kafka": node.kafka, "peers": peers}
@@ -44,6 +44,22 @@ class SlowCluster(LocalCluster):
 
     def popen(self, *arguments, **options):
         return super().popen(*arguments, **options | {"token": ""})
+
+    def environment_of(self, node: Node) -> dict[str, str]:
+        return {"LD_PRELOAD": str(sync_library(self.programs)), "MORTAR_SLOW_SYNCS": str(self.root / f"{node.number}.sync"),
+                "MORTAR_SYNC_LOG": str(self.root / f"{node.number}.synced")}
+
+    def start_new_node(self, sync_ms: float, round_trip_ms: float, mbit_per_s: float) -> str:
+        """Returns the node as `cluster change --add` takes it. The others learn one address for it, so they share one link to it."""
+        others, node = self.nodes.copy(), prepare_new_node(self)
+        self.relays |= {(node, other): Relay(other.peer, round_trip_ms, mbit_per_s) for other in others}
+        self.relays[None, node] = Relay(node.peer, round_trip_ms, mbit_per_s)
+        peers = [{"node_id": other.number, "addr": self.relays[node, other].address} for other in others]
+        edit_config(node, peers=[*peers, {"node_id": node.number, "addr": node.peer}])
+        node.environment = self.environment_of(node)
+        self.delay_syncs(sync_ms, node)
+        node.start()
+        return f"{node.number}={self.relays[None, node].address}"
 
     def delay_syncs(self, delay_ms, *nodes):
         """On these nodes, or on all. The delay also applies to the syncs that are waiting."""

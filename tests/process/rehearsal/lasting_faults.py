@@ -2,12 +2,14 @@
 
 import argparse
 import contextlib
+import json
 import signal
 import subprocess
 import threading
 import time
 
 from apache_cluster import ApacheCluster, Broker
+from changing_cluster import destroy
 from generated_cluster import GeneratedCluster
 from local_cluster import Node, wait_until
 from relay import in_thread
@@ -144,5 +146,25 @@ class Backlog(Fault):
                    "the last record of the backlog")
 
 
-FAULTS = {fault.name: fault for fault in (KilledLeader, LostLeader, LostFollower, CutLeader, SlowLeader, FrozenLeader, Backlog)}
+class ReplacedNode(Fault):
+    """A new node, with links of --mbit, replaces the leader, which is then killed and wiped."""
+
+    name = "replaced-node"
+    cluster: GeneratedCluster
+
+    def inject(self, leader: Node | Broker) -> None:
+        assert isinstance(leader, Node)
+        added = self.cluster.start_new_node(self.options.sync_ms, self.options.round_trip_ms, self.options.mbit)
+        self.cluster.cli("cluster", "change", "--add", added, "--remove", leader.number, says="the removed nodes can be destroyed")
+        destroy([leader])
+        self.staying = [node for node in self.cluster.nodes if node is not leader]
+
+    def check(self) -> None:
+        roles = {row["node_id"]: row["role"] for row in json.loads(self.cluster.cli("--json", "cluster", "members"))}
+        assert roles == {node.number: "voter" for node in self.staying}, f"the members are {roles}"
+        wait_until(lambda: all(node.status().get("status") == "healthy" for node in self.staying), "healthy nodes")
+
+
+FAULTS = {fault.name: fault
+          for fault in (KilledLeader, LostLeader, LostFollower, CutLeader, SlowLeader, FrozenLeader, Backlog, ReplacedNode)}
 APACHE_FAULTS = [fault.name for fault in (KilledLeader, LostLeader, CutLeader, SlowLeader, FrozenLeader)]

@@ -91,6 +91,11 @@ TEST_F(BenchProgram, refuses_what_does_not_go_together_or_is_no_number) {
                                   "consume-speed --rounds 0",
                                   "catch-up --size 0",
                                   "catch-up --nodes 1",
+                                  "cluster-speed --beside 4",
+                                  "learner --size 0",
+                                  "learner --size 2TiB",
+                                  "learner --size much",
+                                  "learner --load 101",
                                   "stopped-consumer --nodes 2",
                                   "unsettled --count 10",
                                   "scrape --topics 0",
@@ -246,6 +251,38 @@ TEST_F(BenchProgram, watches_a_killed_follower_catch_up) {
     ASSERT_EQ(report.at("bars").size(), 2u);
     for (const json& bar : report.at("bars"))
         EXPECT_TRUE(bar.at("holds").is_boolean());
+}
+
+TEST_F(BenchProgram, compares_a_learner_with_a_plain_copy_and_with_a_tenth_of_the_data) {
+    constexpr std::uint64_t SIZE_BYTES = 10U << 20U;
+    const json report = run_json("learner --size 10MiB --duration 100ms --load 10 --tenth");
+    EXPECT_EQ(report.at("size_mib"), "10");
+    for (const char* copied : {"plain_copy_bytes", "learned_bytes"})
+        EXPECT_GE(report.at(copied).get<std::uint64_t>(), SIZE_BYTES) << copied;
+    for (const char* figure : {"in_sync_ms", "tenth_in_sync_ms", "leader_peak_resident_bytes",
+                               "learner_peak_resident_bytes", "memory_max_bytes"})
+        EXPECT_GT(report.at(figure).get<std::uint64_t>(), 0u) << figure;
+    ASSERT_EQ(report.at("measured").size(), 3u);
+    for (const json& measured : report.at("measured"))
+        expect_sound(measured);
+    EXPECT_EQ(report.at("bars").size(), 5u);
+}
+
+TEST_F(BenchProgram, gives_a_learner_exactly_the_size_without_producers) {
+    const json report = run_json("learner --size 2 --load 0");
+    EXPECT_EQ(report.at("learned_bytes"), 2U << 20U);
+    EXPECT_FALSE(report.contains("producers_percent"));
+    EXPECT_EQ(report.at("bars").size(), 3u);
+}
+
+TEST_F(BenchProgram, measures_five_nodes_beside_three) {
+    const json report = run_json("cluster-speed --beside 5 --rounds 1 --idle-partitions 0");
+    EXPECT_EQ(report.at("nodes"), "3");
+    EXPECT_EQ(report.at("beside_nodes"), "5");
+    EXPECT_TRUE(report.contains("16x16_beside_percent"));
+    ASSERT_EQ(report.at("measured").size(), 8u);
+    EXPECT_EQ(report.at("measured").at(5).at("name"), "pub 16x16, 5 nodes");
+    expect_sound(report.at("measured").at(5));
 }
 
 TEST_F(BenchProgram, compares_a_group_with_itself_while_another_consumer_has_stopped) {

@@ -68,9 +68,9 @@ Result<std::vector<std::uint16_t>> free_ports(std::size_t count) {
     return ports;
 }
 
-bool is_healthy(const std::string& admin_address) {
+bool passes_probe(const std::string& admin_address, const char* target) {
     constexpr int HTTP_OK = 200;
-    const Result<cli::HttpAnswer> answer = http_get(admin_address, "/healthz");
+    const Result<cli::HttpAnswer> answer = http_get(admin_address, target);
     return answer.ok() && answer->status == HTTP_OK;
 }
 
@@ -108,6 +108,23 @@ Result<void> write_peer_key(const std::string& data_dir, const std::string& key)
     return {};
 }
 
+// joining: one more node, or null.
+std::string peers_json(const std::vector<std::unique_ptr<BrokerProcess>>& members,
+                       const BrokerProcess* joining = nullptr) {
+    std::string peers;
+    JsonWriter writer(peers);
+    const auto write_peer = [&writer](std::size_t node_id, const BrokerProcess& broker) {
+        writer.begin_object().key("node_id").number(node_id);
+        writer.key("addr").string(broker.peer_address()).end_object();
+    };
+    writer.begin_array();
+    for (std::size_t i = 0; i < members.size(); ++i)
+        write_peer(i, *members[i]);
+    if (joining != nullptr) write_peer(members.size(), *joining);
+    writer.end_array();
+    return peers;
+}
+
 }  // namespace
 
 std::string default_broker_program() {
@@ -135,20 +152,24 @@ Result<std::vector<std::unique_ptr<BrokerProcess>>> BrokerProcess::start_cluster
         MORTAR_TRY(brokers.front()->launch(program, 0, {}));
         return brokers;
     }
-    std::string peers;
-    JsonWriter writer(peers);
-    writer.begin_array();
-    for (std::size_t i = 0; i < node_count; ++i) {
-        writer.begin_object().key("node_id").number(i);
-        writer.key("addr").string(brokers[i]->peer_address_).end_object();
-    }
-    writer.end_array();
+    const std::string peers = peers_json(brokers);
     const std::string key = new_peer_key();
     for (const auto& broker : brokers)
         MORTAR_TRY(write_peer_key(broker->data_dir(), key));
     for (std::size_t i = 0; i < node_count; ++i)
         MORTAR_TRY(brokers[i]->launch(program, i, peers));
     return brokers;
+}
+
+Result<std::unique_ptr<BrokerProcess>> BrokerProcess::start_joining(
+    Workspace& workspace, const std::string& program,
+    const std::vector<std::unique_ptr<BrokerProcess>>& members, const std::string& name) {
+    std::unique_ptr<BrokerProcess> broker = MORTAR_TRY(prepare(workspace, program, name));
+    const std::string line = read_text(members.front()->data_dir() + "/auth/peer.key");
+    MORTAR_TRY(write_peer_key(broker->data_dir(), line.substr(0, line.find('\n'))));
+    broker->joins_ = true;
+    MORTAR_TRY(broker->launch(program, members.size(), peers_json(members, broker.get())));
+    return broker;
 }
 
 Result<std::unique_ptr<BrokerProcess>> BrokerProcess::prepare(Workspace& workspace,
@@ -181,6 +202,7 @@ Result<void> BrokerProcess::launch(const std::string& program, std::size_t node_
     writer.key("listen_admin").string(admin_address_);
     for (const auto& [key, value] : settings)
         writer.key(key).number(value);
+    if (joins_) writer.key("join").boolean(true);
     writer.key("data_dir").string(data_dir()).end_object();
     if (!peers.empty()) config.insert(config.rfind('}'), ",\"peers\":" + peers);
     const std::string config_path = folder_ + "/config.json";
@@ -215,8 +237,16 @@ std::optional<int> BrokerProcess::ended() {
 }
 
 Result<Duration> BrokerProcess::wait_healthy(Duration patience) {
+    return wait_for_probe("/healthz", patience);
+}
+
+Result<Duration> BrokerProcess::wait_alive(Duration patience) {
+    return wait_for_probe("/healthz?probe=live", patience);
+}
+
+Result<Duration> BrokerProcess::wait_for_probe(const char* target, Duration patience) {
     while (true) {
-        const bool healthy = is_healthy(admin_address_);
+        const bool healthy = passes_probe(admin_address_, target);
         const Duration took{now_ns() - started_ns_};
         if (healthy) return took;
         if (workspace_.child_has_ended(pid_)) {
@@ -263,6 +293,14 @@ Result<std::uint64_t> BrokerProcess::resident_bytes() const {
     if (at == std::string::npos) return make_error(ErrorCode::IO_ERROR, "no /proc/PID/statm");
     return number_at(std::string_view(text).substr(at + 1)) *
            static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+Result<std::uint64_t> BrokerProcess::peak_resident_bytes() const {
+    constexpr std::uint64_t KIB = 1024;
+    const std::string text = read_text(fmt::format("/proc/{}/status", pid_));
+    const std::size_t at = text.find_first_of("0123456789", text.find("VmHWM:"));
+    if (at == std::string::npos) return make_error(ErrorCode::IO_ERROR, "no /proc/PID/status");
+    return number_at(std::string_view(text).substr(at)) * KIB;
 }
 
 Result<Cluster> wait_all_healthy(const std::vector<std::unique_ptr<BrokerProcess>>& brokers,

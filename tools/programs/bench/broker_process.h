@@ -30,10 +30,14 @@ class BrokerProcess {
                                                         const std::string& program,
                                                         const std::string& name,
                                                         const BrokerSettings& settings = {});
-    // node_count of them, 1 or 3, peers of each other with one peer.key; in folders NAME-0, NAME-1, ...
+    // node_count of them, 1, 3 or 5, peers of each other with one peer.key; in folders NAME-0, NAME-1, ...
     static Result<std::vector<std::unique_ptr<BrokerProcess>>> start_cluster(
         Workspace& workspace, const std::string& program, std::size_t node_count,
         const std::string& name = "node");
+    // The next node for a cluster from start_cluster. It waits until it is added.
+    static Result<std::unique_ptr<BrokerProcess>> start_joining(
+        Workspace& workspace, const std::string& program,
+        const std::vector<std::unique_ptr<BrokerProcess>>& members, const std::string& name);
     // In two steps, for who decides more of it: addresses are known after prepare. host: a number, such as 127.0.0.1.
     // launch writes the configuration; peers: a JSON array, or empty.
     static Result<std::unique_ptr<BrokerProcess>> prepare(Workspace& workspace,
@@ -48,6 +52,8 @@ class BrokerProcess {
 
     // Returns how long it took from start until /healthz said yes.
     Result<Duration> wait_healthy(Duration patience);
+    // The same until its admin server responds, whatever its health.
+    Result<Duration> wait_alive(Duration patience);
     const std::string& client_address() const { return client_address_; }
     const std::string& admin_address() const { return admin_address_; }
     const std::string& peer_address() const { return peer_address_; }
@@ -68,10 +74,13 @@ class BrokerProcess {
     Result<std::uint64_t> read_bytes() const;
     // Of its memory, what is in RAM.
     Result<std::uint64_t> resident_bytes() const;
+    // The most since it started.
+    Result<std::uint64_t> peak_resident_bytes() const;
 
   private:
     BrokerProcess(Workspace& workspace, std::string folder)
         : workspace_(workspace), folder_(std::move(folder)) {}
+    Result<Duration> wait_for_probe(const char* target, Duration patience);
 
     Workspace& workspace_;
     std::string folder_;
@@ -80,6 +89,7 @@ class BrokerProcess {
     std::string admin_address_;
     std::vector<std::string> wrapper_;
     std::vector<std::string> command_;
+    bool joins_ = false;
     pid_t pid_ = 0;
     std::int64_t started_ns_ = 0;
 };

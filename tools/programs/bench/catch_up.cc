@@ -1,7 +1,6 @@
 #include "tools/programs/bench/catch_up.h"
 
 #include <fmt/format.h>
-#include <unistd.h>
 #include <algorithm>
 #include <optional>
 
@@ -21,7 +20,6 @@ constexpr Duration IN_SYNC_PATIENCE = seconds(600);
 constexpr Duration WARM_UP = seconds(2);
 // The load runs in pieces, and what is shown between them.
 constexpr Duration PIECE = seconds(2);
-constexpr useconds_t LOOK_UP_US = 50'000;
 
 class CatchUpRun {
   public:
@@ -59,21 +57,8 @@ class CatchUpRun {
         load_ = MORTAR_TRY(Load::open(plan));
         Histogram ignored;
         MORTAR_TRY(load_->run(WARM_UP, ignored));
-        return wait_all_in_sync();
-    }
-
-    Result<void> wait_all_in_sync() {
-        const std::int64_t give_up_ns = now_ns() + START_PATIENCE.ns;
-        while (true) {
-            const Result<LeaderView> view = ask_leader(cluster_);
-            bool all = view.ok() && view->followers.size() == NODES - 1;
-            for (std::size_t i = 0; all && i < view->followers.size(); ++i)
-                all = view->followers[i].is_in_sync;
-            if (all) return {};
-            if (now_ns() > give_up_ns)
-                return make_error(ErrorCode::TIMED_OUT, "the three brokers are not in sync");
-            ::usleep(LOOK_UP_US);
-        }
+        MORTAR_TRY(wait_all_in_sync(cluster_, NODES, START_PATIENCE));
+        return {};
     }
 
     Result<void> measure(Measured& measured, Duration how_long) {

@@ -1,13 +1,17 @@
 #include "tools/programs/bench/cluster.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
+#include <algorithm>
 #include <cctype>
+#include <charconv>
 #include <functional>
 #include <nlohmann/json.hpp>
 #include <optional>
 
 #include "core/fiber/deadline.h"
 #include "io-real/real_env.h"
+#include "tools/programs/bench/disk_probe.h"
 #include "tools/programs/bench/http.h"
 
 namespace mortar::bench {
@@ -88,6 +92,17 @@ Result<nlohmann::json> get_json(const std::string& address, const std::string& t
     return parsed;
 }
 
+Result<std::uint64_t> read_gauge(const std::string& address, const std::string& name) {
+    const std::string page = MORTAR_TRY(http_get(address, "/metrics")).body;
+    const std::string start = "\n" + name + " ";
+    const std::size_t at = page.find(start);
+    if (at == std::string::npos)
+        return make_error(ErrorCode::NOT_FOUND, fmt::format("{}/metrics lacks {}", address, name));
+    std::uint64_t value = 0;
+    std::from_chars(page.data() + at + start.size(), page.data() + page.size(), value);
+    return value;
+}
+
 Result<client::TopicInfo> find_topic(const Cluster& cluster, const std::string& name) {
     return ask<client::TopicInfo>(
         cluster, [&](Fiber& fiber, const auto& env, client::Link& link, MonoTime deadline) {
@@ -119,6 +134,17 @@ Result<void> drop_group(const Cluster& cluster, const std::string& name) {
                      });
 }
 
+Result<void> add_node(const Cluster& cluster, NodeId node_id, const std::string& peer_address) {
+    const wire::Manage request{.action = wire::ManageAction::CHANGE_MEMBERS,
+                               .members = MembershipChange{.added = {{node_id, peer_address}}}};
+    return ask<void>(
+        cluster,
+        [&](Fiber& fiber, const auto& env, client::Link& link, MonoTime deadline) -> Result<void> {
+            MORTAR_TRY(client::manage(fiber, env, link, {}, request, deadline));
+            return {};
+        });
+}
+
 Result<LeaderView> ask_leader(const Cluster& cluster) {
     const nlohmann::json node = MORTAR_TRY(find_leader(cluster)).node;
     LeaderView view;
@@ -133,7 +159,29 @@ Result<LeaderView> ask_leader(const Cluster& cluster) {
         follower.lag_records = one.value("lag_records", std::uint64_t{0});
         view.followers.push_back(follower);
     }
+    for (const nlohmann::json& one : node.value("nodes", nlohmann::json::array())) {
+        // A leader without its lease reports no problem, not even an empty one.
+        const bool is_sound = one.contains("problem") && one.value("problem", "").empty();
+        view.members.push_back({NodeId(one.value("node_id", std::uint16_t{0})),
+                                is_sound || one.value("role", "") != "learner",
+                                one.value("missing_bytes", std::uint64_t{0})});
+    }
     return view;
+}
+
+Result<LeaderView> wait_all_in_sync(const Cluster& cluster, std::size_t node_count,
+                                    Duration patience) {
+    constexpr useconds_t LOOK_UP_US = 50'000;
+    const std::int64_t give_up_ns = now_ns() + patience.ns;
+    while (true) {
+        Result<LeaderView> view = ask_leader(cluster);
+        if (view.ok() && view->followers.size() == node_count - 1 &&
+            std::ranges::all_of(view->followers, &LeaderView::Follower::is_in_sync))
+            return view;
+        if (now_ns() > give_up_ns)
+            return make_error(ErrorCode::TIMED_OUT, "the brokers are not in sync");
+        ::usleep(LOOK_UP_US);
+    }
 }
 
 Result<LogCounts> count_log(const Cluster& cluster, const std::string& topic) {

@@ -23,9 +23,13 @@ Result<client::TopicInfo> declare_topic(const Cluster& cluster, const std::strin
                                         std::uint16_t partition_count);
 Result<void> drop_topic(const Cluster& cluster, const std::string& name);
 Result<void> drop_group(const Cluster& cluster, const std::string& name);
+// Returns once the leader has the request, which is before the node is a member.
+Result<void> add_node(const Cluster& cluster, NodeId node_id, const std::string& peer_address);
 
 // What an admin server answers to a GET; MALFORMED_PAYLOAD when that is no JSON object.
 Result<nlohmann::json> get_json(const std::string& address, const std::string& target);
+// A metric without labels; NOT_FOUND when that admin server has no sample of it.
+Result<std::uint64_t> read_gauge(const std::string& address, const std::string& name);
 std::string percent_encoded(const std::string& text);
 
 // Of the logs of a topic's partitions on the node that leads: batches written and synced since they were opened.
@@ -40,7 +44,13 @@ struct LeaderView {
         bool is_in_sync = false;
         std::uint64_t lag_records = 0;
     };
+    struct Member {
+        NodeId id;
+        bool has_caught_up = false;  // it votes, or is a learner that is in sync
+        std::uint64_t missing_bytes = 0;
+    };
     NodeId leader_id;
+    std::vector<Member> members;  // empty until the nodes have been changed
     std::vector<Follower> followers;
     std::uint64_t producers_held_to = 0;  // bytes a second; 0: not held back
 };
@@ -48,5 +58,7 @@ struct LeaderView {
 Result<LeaderView> ask_leader(const Cluster& cluster);
 // The same.
 Result<LogCounts> count_log(const Cluster& cluster, const std::string& topic);
+Result<LeaderView> wait_all_in_sync(const Cluster& cluster, std::size_t node_count,
+                                    Duration patience);
 
 }  // namespace mortar::bench

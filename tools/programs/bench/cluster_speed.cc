@@ -41,6 +41,13 @@ struct Figures {
             idle_effect[i].push_back(percent_of(rate, crowded_turns[i].round.per_second()));
         }
     }
+    void add_beside(const ShapeTurns& plain_turns, const ShapeTurns& beside_turns) {
+        for (std::size_t i = 0; i < SHAPES.size(); ++i) {
+            add_turn(beside[i], beside_turns[i]);
+            beside_rate[i].push_back(
+                percent_of(beside_turns[i].round.per_second(), plain_turns[i].round.per_second()));
+        }
+    }
     static void add_turn(Measured& measured, const Turn& turn) {
         measured.add(turn.round);
         measured.latency.add(turn.latency);
@@ -49,6 +56,7 @@ struct Figures {
 
     ShapeMeasured plain;
     ShapeMeasured crowded;
+    ShapeMeasured beside;
     Measured single_probe{"probe 1 writer", {}, {}};
     Measured node_probe{"probe, all nodes", {}, {}};
     using PercentOfRounds = std::array<std::vector<std::uint64_t>, SHAPES.size()>;
@@ -56,6 +64,8 @@ struct Figures {
     PercentOfRounds over_probe;
     // How many times as bad with the idle partitions: a latency gets worse upwards, a rate downwards.
     PercentOfRounds idle_effect;
+    // The rate of the cluster of another size over the plain one's.
+    PercentOfRounds beside_rate;
 };
 
 // One cluster with a load of each shape.
@@ -76,9 +86,10 @@ class ClusterSpeed {
         single_probe_ = MORTAR_TRY(DiskProbes::create(probe + "-single", 1, options_.value_bytes));
         node_probe_ = MORTAR_TRY(
             DiskProbes::create(probe + "-node", options_.node_count, options_.value_bytes));
-        MORTAR_TRY(start(plain_, "plain"));
+        MORTAR_TRY(start(plain_, "plain", options_.node_count));
+        if (has_beside()) MORTAR_TRY(start(beside_, "beside", options_.beside_count));
         if (has_crowd()) {
-            MORTAR_TRY(start(crowded_, "crowded"));
+            MORTAR_TRY(start(crowded_, "crowded", options_.node_count));
             MORTAR_TRY(make_idle_partitions());
         }
         for (std::size_t round = 1; round <= options_.rounds; ++round) {
@@ -90,11 +101,12 @@ class ClusterSpeed {
 
   private:
     bool has_crowd() const { return options_.idle_partitions > 0; }
+    bool has_beside() const { return options_.beside_count > 0; }
 
-    Result<void> start(Loaded& loaded, const std::string& name) {
-        progress_.show(fmt::format("starting {} broker(s)", options_.node_count));
-        loaded.brokers = MORTAR_TRY(BrokerProcess::start_cluster(
-            workspace_, options_.broker_program, options_.node_count, name));
+    Result<void> start(Loaded& loaded, const std::string& name, std::size_t node_count) {
+        progress_.show(fmt::format("starting {} broker(s)", node_count));
+        loaded.brokers = MORTAR_TRY(
+            BrokerProcess::start_cluster(workspace_, options_.broker_program, node_count, name));
         loaded.cluster = MORTAR_TRY(wait_all_healthy(loaded.brokers, START_PATIENCE));
         for (std::size_t i = 0; i < SHAPES.size(); ++i) {
             const Shape& shape = SHAPES[i];
@@ -136,10 +148,13 @@ class ClusterSpeed {
     Result<void> measure_round(std::size_t round) {
         std::array<Turn, SHAPES.size()> plain;
         std::array<Turn, SHAPES.size()> crowded;
+        std::array<Turn, SHAPES.size()> beside;
         for (std::size_t i = 0; i < SHAPES.size(); ++i) {
             const bool plain_first = round % 2 == 0;
             if (has_crowd() && !plain_first) MORTAR_TRY(measure(*crowded_.loads[i], crowded[i]));
+            if (has_beside() && plain_first) MORTAR_TRY(measure(*beside_.loads[i], beside[i]));
             MORTAR_TRY(measure(*plain_.loads[i], plain[i]));
+            if (has_beside() && !plain_first) MORTAR_TRY(measure(*beside_.loads[i], beside[i]));
             if (has_crowd() && plain_first) MORTAR_TRY(measure(*crowded_.loads[i], crowded[i]));
         }
         Turn single;
@@ -147,6 +162,7 @@ class ClusterSpeed {
         MORTAR_TRY(measure(*single_probe_, single));
         MORTAR_TRY(measure(*node_probe_, node));
         figures_.add(plain, crowded, single, node);
+        if (has_beside()) figures_.add_beside(plain, beside);
         return {};
     }
     template <typename Source>
@@ -169,9 +185,10 @@ class ClusterSpeed {
             add_measured(report, figures_.plain[i], fmt::format("pub {}", SHAPES[i].name));
         for (std::size_t i = 0; has_crowd() && i < SHAPES.size(); ++i)
             add_measured(report, figures_.crowded[i], fmt::format("pub {}, crowd", SHAPES[i].name));
+        if (has_beside()) add_beside_figures(report);
         report.measured.push_back(std::move(figures_.single_probe));
         report.measured.push_back(std::move(figures_.node_probe));
-        for (const Loaded* loaded : {&plain_, &crowded_}) {
+        for (const Loaded* loaded : {&plain_, &crowded_, &beside_}) {
             for (const auto& load : loaded->loads) {
                 if (load == nullptr) continue;
                 for (const auto& [code, count] : load->totals().errors)
@@ -214,6 +231,19 @@ class ClusterSpeed {
         }
     }
 
+    void add_beside_figures(Report& report) {
+        report.facts.emplace_back("beside_nodes", std::to_string(options_.beside_count));
+        for (std::size_t i = 0; i < SHAPES.size(); ++i) {
+            const std::uint64_t rate = median(figures_.beside_rate[i]);
+            report.figures.push_back(
+                {fmt::format("{}_beside_percent", SHAPES[i].name), rate,
+                 fmt::format("the rate of {} on {} nodes over that on {}: {}", SHAPES[i].name,
+                             options_.beside_count, options_.node_count, ratio_text(rate))});
+            add_measured(report, figures_.beside[i],
+                         fmt::format("pub {}, {} nodes", SHAPES[i].name, options_.beside_count));
+        }
+    }
+
     static void add_measured(Report& report, Measured& measured, std::string name) {
         measured.name = std::move(name);
         report.measured.push_back(std::move(measured));
@@ -226,6 +256,7 @@ class ClusterSpeed {
     std::unique_ptr<DiskProbes> node_probe_;
     Loaded plain_;
     Loaded crowded_;  // empty without idle partitions
+    Loaded beside_;   // empty unless it was asked for
     std::string load_average_;
     Figures figures_;
 };

@@ -26,6 +26,7 @@ struct ClusterSpeedOptions {
     std::size_t rounds = 10;
     Duration round = milliseconds(300);
     std::size_t idle_partitions = 1000;  // 0: without the second cluster
+    std::size_t beside_count = 0;        // the nodes of one more cluster, to compare with; 0: none
 };
 
 Result<Report> cluster_speed(Workspace& workspace, const ClusterSpeedOptions& options);

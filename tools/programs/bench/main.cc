@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "core/base/quantity.h"
 #include "io-real/address.h"
 #include "tools/programs/bench/broker_process.h"
 #include "tools/programs/bench/catch_up.h"
@@ -15,6 +16,7 @@
 #include "tools/programs/bench/consumption.h"
 #include "tools/programs/bench/drive.h"
 #include "tools/programs/bench/echo_server.h"
+#include "tools/programs/bench/learner.h"
 #include "tools/programs/bench/load.h"
 #include "tools/programs/bench/many_topics.h"
 #include "tools/programs/bench/mqtt_codec.h"
@@ -55,6 +57,8 @@ constexpr const char* EXAMPLES =
     "  mortarmq-bench cluster-speed --check         the bars on a cluster, 1,000 idle partitions\n"
     "  mortarmq-bench consume-speed --check         is consuming faster than publishing?\n"
     "  mortarmq-bench catch-up --check --size 1024  a follower comes back after 1 GiB of writes\n"
+    "  mortarmq-bench learner --size 10GiB --tenth  a fourth node copies the data of three\n"
+    "  mortarmq-bench cluster-speed --beside 5      the throughput of five nodes beside three\n"
     "  mortarmq-bench stopped-consumer --check      a consumer stops reading: what others feel\n"
     "  mortarmq-bench unsettled --check             a million messages that a group has not "
     "settled\n"
@@ -86,6 +90,8 @@ struct Arguments {
     ClusterSpeedOptions cluster_speed;
     ConsumeSpeedOptions consume_speed;
     CatchUpOptions catch_up;
+    LearnerOptions learner;
+    std::string learner_size = "1GiB";
     StoppedConsumerOptions stopped_consumer;
     UnsettledOptions unsettled;
     ScrapeOptions scrape;
@@ -120,6 +126,14 @@ cmdline::Check is_duration(Duration min) {
             return "not a duration of at most a day: " + text + " (such as 500ms, 30s, 5m)";
         return *duration < min ? "too short: " + text : std::string();
     };
+}
+
+// Empty when it is none. A bare number is in MiB, as for catch-up.
+std::optional<std::uint64_t> parse_learner_size(const std::string& text) {
+    const Result<std::uint64_t> bytes = parse_size_bytes(text, std::uint64_t{1} << 20U);
+    if (!bytes.ok() || *bytes < LEARNER_BYTES_MIN || *bytes > LEARNER_BYTES_MAX)
+        return std::nullopt;
+    return *bytes;
 }
 
 // --- the small commands
@@ -318,6 +332,35 @@ cmdline::App* add_many_topics_command(cmdline::App& app, Arguments& arguments) {
     return command;
 }
 
+cmdline::App* add_learner_command(cmdline::App& app, Arguments& arguments) {
+    cmdline::App* command = add_command(
+        app, arguments, "learner", "fill three brokers, add a fourth, time its copy; the bars");
+    add_broker_option(command, arguments);
+    add_check_option(command, arguments);
+    const auto is_size = [](const std::string& text) {
+        return parse_learner_size(text) ? std::string() : "not a size from 1MiB to 1TiB: " + text;
+    };
+    command->add_option("--size", arguments.learner_size, "of the data; a bare number is MiB")
+        ->check(is_size, "SIZE")
+        ->capture_default_str();
+    command->add_option("--partitions", arguments.learner.partitions, "of the topic")
+        ->range(1, 1024)
+        ->capture_default_str();
+    command
+        ->add_option("--load", arguments.learner.load_percent,
+                     "the producers' rate during the copy, in percent of their full rate")
+        ->range(std::uint64_t{0}, std::uint64_t{100})
+        ->capture_default_str();
+    command
+        ->add_option("--duration", arguments.duration,
+                     "how long that rate is measured beforehand, at most")
+        ->check(is_duration(milliseconds(1)), "DURATION")
+        ->capture_default_str();
+    command->add_flag("--tenth", arguments.learner.measures_tenth,
+                      "repeat it with a tenth of the data, and compare the times");
+    return command;
+}
+
 cmdline::App* add_versus_command(cmdline::App& app, Arguments& arguments) {
     cmdline::App* command = app.add_subcommand(
         "versus", "the same load for a running cluster of MortarMQ, NATS or Kafka");
@@ -401,6 +444,9 @@ std::string apply(Arguments& arguments) {
     arguments.consume_speed.broker_program = arguments.broker_program;
     arguments.consume_speed.value_bytes = arguments.drive.value_bytes;
     arguments.catch_up.broker_program = arguments.broker_program;
+    arguments.learner.broker_program = arguments.broker_program;
+    arguments.learner.size_bytes = *parse_learner_size(arguments.learner_size);
+    arguments.learner.duration = arguments.drive.duration;
     arguments.stopped_consumer.broker_program = arguments.broker_program;
     arguments.unsettled.broker_program = arguments.broker_program;
     arguments.scrape.broker_program = arguments.broker_program;
@@ -460,6 +506,10 @@ int run(int argc, char** argv) {
     speed->add_option("--nodes", arguments.cluster_speed.node_count, "1 or 3")
         ->one_of({1, 3})
         ->capture_default_str();
+    speed
+        ->add_option("--beside", arguments.cluster_speed.beside_count,
+                     "also measure a cluster of so many nodes by turns, and compare the rates")
+        ->one_of({1, 3, 5});
     speed->add_option("--rounds", arguments.cluster_speed.rounds, "of all by turns")
         ->range(1, 1000)
         ->capture_default_str();
@@ -490,6 +540,7 @@ int run(int argc, char** argv) {
                      "how long the rate without faults is measured")
         ->check(is_duration(milliseconds(1)), "DURATION")
         ->capture_default_str();
+    const cmdline::App* learner_command = add_learner_command(app, arguments);
     cmdline::App* compare_command =
         add_command(app, arguments, "compare", "echo, pub and probe by turns; the bars");
     add_broker_option(compare_command, arguments);
@@ -582,6 +633,7 @@ int run(int argc, char** argv) {
     if (*consume_speed_command)
         return print(consume_speed(workspace, arguments.consume_speed), arguments);
     if (*catch_up_command) return print(catch_up(workspace, arguments.catch_up), arguments);
+    if (*learner_command) return print(learner(workspace, arguments.learner), arguments);
     if (*compare_command) return print(compare(workspace, arguments.compare), arguments);
     if (*stopped) return print(stopped_consumer(workspace, arguments.stopped_consumer), arguments);
     if (*unsettled_command) return print(unsettled(workspace, arguments.unsettled), arguments);

@@ -6,6 +6,8 @@
 #include <optional>
 #include <utility>
 
+#include "core/admin/standing.h"
+
 namespace mortar {
 
 const std::array<MetricInfo, METRIC_COUNT> METRICS{{
@@ -21,6 +23,10 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
      "changed."},
     {"mortarmq_learner_missing_bytes", "gauge",
      "An estimate of what a learner has yet to copy. Only the leader has it."},
+    {"mortarmq_cluster_members_version", "gauge",
+     "Rises with each step of a change of the members. Present once they have been changed."},
+    {"mortarmq_non_voter", "gauge",
+     "1 on a node that does not vote, by the reason: learner, joining or removed."},
     {"mortarmq_topic_messages_produced_total", "counter",
      "Messages committed since the topic was created."},
     {"mortarmq_topic_messages_delivered_total", "counter",
@@ -197,6 +203,7 @@ void add_stage(Samples& samples, const NodeStatus::Stage& stage) {
 
 void add_members(Samples& samples, const MembershipReport& report) {
     const std::vector<ClusterMember>& members = report.membership.members;
+    samples.add(Metric::MEMBERS_VERSION, "", std::uint64_t{report.membership.version});
     for (const std::string_view role : {"voter", "leaving", "learner"}) {
         const auto count = std::ranges::count(members, role, &ClusterMember::role);
         samples.add(Metric::NODES, label("role", std::string(role)),
@@ -222,6 +229,10 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
     if (node.members) add_members(samples, *node.members);
+    if (const Standing standing = standing_of(node); standing != Standing::VOTER) {
+        samples.add(Metric::NON_VOTER, label("reason", std::string(standing_name(standing))),
+                    std::uint64_t{1});
+    }
     samples.add(Metric::PUBLISHING_STOPPED, "",
                 std::uint64_t{node.is_publishing_stopped ? 1u : 0u});
     samples.add(Metric::CONSUMING_STOPPED, "", std::uint64_t{node.is_consuming_stopped ? 1u : 0u});

@@ -31,6 +31,8 @@ enum class Metric : std::uint8_t {
     QUORUM_STATE,
     NODES,
     LEARNER_MISSING,
+    MEMBERS_VERSION,
+    NON_VOTER,
     PRODUCED,
     DELIVERED,
     DROPPED,
@@ -83,7 +85,7 @@ enum class Metric : std::uint8_t {
     MEMORY,
     MEMORY_MAX,
 };
-inline constexpr std::size_t METRIC_COUNT = 57;
+inline constexpr std::size_t METRIC_COUNT = 59;
 // In the order of Metric.
 extern const std::array<MetricInfo, METRIC_COUNT> METRICS;
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "core/admin/dashboard.h"
+#include "core/admin/standing.h"
 #include "core/admin/stats_json.h"
 #include "core/base/json.h"
 #include "core/meta/metadata_format.h"
@@ -43,13 +44,19 @@ std::string_view state_name(bool is_quarantined) {
     return is_quarantined ? "quarantined" : "active";
 }
 
-// Into an open object; nothing when there is none.
+// Into an open object; nothing for a voter.
+void write_standing(JsonWriter& writer, const NodeStatus& node) {
+    const Standing standing = standing_of(node);
+    if (standing != Standing::VOTER) writer.key("membership").string(standing_name(standing));
+}
+
+// Into an open object.
 void write_members(JsonWriter& writer, const MembershipReport& report) {
     writer.key("nodes").begin_array();
     for (std::size_t i = 0; i < report.membership.members.size(); ++i) {
         const ClusterMember& member = report.membership.members[i];
         writer.begin_object().key("node_id").number(member.node_id.value);
-        writer.key("role").string(member.role());
+        writer.key("role").string(member.role()).key("address").string(member.addr);
         if (!report.progress.empty()) {
             writer.key("problem").string(report.progress[i].problem);
             writer.key("missing_bytes").number(report.progress[i].missing_bytes);
@@ -57,8 +64,15 @@ void write_members(JsonWriter& writer, const MembershipReport& report) {
         writer.end_object();
     }
     writer.end_array();
+    writer.key("members_version").number(report.membership.version);
+    writer.key("removed_nodes").begin_array();
+    for (const NodeId node_id : report.membership.removed)
+        writer.number(node_id.value);
+    writer.end_array();
+    if (!report.progress.empty()) writer.key("waiting_for").string(report.waiting_for);
 }
 
+// Into an open object; nothing when there is none.
 void write_quarantined_partitions(JsonWriter& writer, const NodeStatus& node) {
     if (node.quarantined_partitions.empty()) return;
     writer.key("quarantined_partitions").begin_array();
@@ -114,6 +128,7 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
             .key("total")
             .number(node.recovering_count);
     }
+    write_standing(writer, node);
     if (node.is_trim_overdue) writer.key("trim_overdue").boolean(true);
     if (node.oversized_topic_count > 0)
         writer.key("topics_over_limit").number(std::uint64_t{node.oversized_topic_count});
@@ -136,12 +151,19 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
 
 // --- readyz
 
+// Empty if it is ready.
+std::string why_unready(const NodeStatus& node) {
+    const Standing standing = standing_of(node);
+    if (is_outside_cluster(standing)) return node.trouble->detail;
+    if (standing == Standing::LEARNER) return "this node is a learner, and does not vote yet";
+    const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
+    return serves ? node.not_ready
+                  : "this node's status is " + std::string(health_name(node.health));
+}
+
 HttpAnswer answer_readiness(const AdminState& state, const HttpTarget& target) {
     if (!target.query.empty()) return http_refusal(HTTP_BAD_REQUEST, "/readyz takes no parameters");
-    const NodeStatus node = state.node_status();
-    const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;
-    const std::string reason =
-        serves ? node.not_ready : "this node's status is " + std::string(health_name(node.health));
+    const std::string reason = why_unready(state.node_status());
     HttpAnswer answer;
     JsonWriter writer(answer.body);
     writer.begin_object().key("ready").boolean(reason.empty());
@@ -476,6 +498,7 @@ HttpAnswer answer_node(const NodeStatus& node, const Query& query) {
         writer.end_object();
     }
     writer.end_array();
+    write_standing(writer, node);
     if (node.members) write_members(writer, *node.members);
     write_quarantined_partitions(writer, node);
     writer.key("unserved_partitions").number(node.unserved_partition_count);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "core/admin/standing.h"
 #include "core/node/addresses.h"
 #include "core/retention/companions.h"
 
@@ -31,6 +32,17 @@ std::vector<NodeStatus::QuarantinedPartition> quarantined_partitions(const Statu
     return named;
 }
 
+// The configuration has only the voters, but the dashboard also asks the learners.
+std::vector<PeerConfig> peers_and_learners(const Config& config, const NodeStatus& status) {
+    std::vector<PeerConfig> peers = config.peers;
+    if (!status.members) return peers;
+    for (const ClusterMember& member : status.members->membership.members) {
+        if (std::ranges::count(peers, member.node_id, &PeerConfig::node_id) == 0)
+            peers.push_back({member.node_id, member.addr, {}});
+    }
+    return peers;
+}
+
 }  // namespace
 
 NodeStatus StatusReporter::node_status() const {
@@ -52,12 +64,14 @@ NodeStatus StatusReporter::node_status() const {
         const Result<MembershipReport> report = sources_.replica->report_members();
         status.members = report.ok() ? *report : MembershipReport{*sources_.replica->membership()};
     }
+    const bool is_outside = is_outside_cluster(standing_of(status));
+    if (is_outside) status.members.reset();  // they are out of date
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
                                     follower.is_in_sync, follower.lag_records,
                                     follower.needs_repair});
     }
-    for (const PeerConfig& peer : sources_.config.peers) {
+    for (const PeerConfig& peer : peers_and_learners(sources_.config, status)) {
         std::string bound = peer.node_id == sources_.config.node_id ? sources_.admin_address : "";
         if (bound.empty() && sources_.links != nullptr) {
             const peer::Identity* identity = sources_.links->identity_of(peer.node_id);
@@ -146,7 +160,7 @@ NodeStatus StatusReporter::node_status() const {
         status.health = HealthStatus::RECOVERING;
     } else if (quarantined) {
         status.health = HealthStatus::QUARANTINED;
-    } else if (!replica.leader && !replica.has_lost_majority) {
+    } else if (is_outside || (!replica.leader && !replica.has_lost_majority)) {
         status.health = HealthStatus::ELECTING;
     } else if (sources_.metadata->is_read_only() ||
                replica.quorum_state == QuorumState::READ_ONLY) {

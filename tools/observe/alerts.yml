@@ -29,8 +29,9 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader that can commit: nothing is accepted. Start the missing nodes; /stats?node=self names the trouble."
 
+      # A learner is behind, and a node that is no member hears no leader. Neither says anything about the quorum.
       - alert: MortarmqReadOnly
-        expr: max by (job) (mortarmq_quorum_state) == 2
+        expr: max by (job) (mortarmq_quorum_state unless on (job, instance) mortarmq_non_voter) == 2
         for: 1m
         labels:
           severity: critical
@@ -54,7 +55,7 @@ groups:
           summary: "The leader of {{ $labels.job }} cannot deliver to at least one group. See /stats?node=self and mortarmq top."
 
       - alert: MortarmqQuorumSoft
-        expr: max by (job) (mortarmq_quorum_state) == 1
+        expr: max by (job) (mortarmq_quorum_state unless on (job, instance) mortarmq_non_voter) == 1
         for: 5m
         labels:
           severity: warning
@@ -180,3 +181,36 @@ groups:
           severity: warning
         annotations:
           summary: "Topic {{ $labels.topic }} is not being compacted. mortarmq topics describe names the cause."
+
+      # The node with the newest members counts. Progress is a step, or a learner that lacks less than in the five minutes before.
+      - alert: MortarmqChangeStalled
+        expr: >
+          sum by (job) (mortarmq_cluster_nodes{role!="voter"} and on (job, instance) topk by (job) (1, mortarmq_cluster_members_version)) > 0
+          unless max by (job) (mortarmq_cluster_members_version) > max by (job) (mortarmq_cluster_members_version offset 5m)
+          unless on (job) (
+            min by (job, learner) (min_over_time(mortarmq_learner_missing_bytes[5m]))
+            < min by (job, learner) (min_over_time(mortarmq_learner_missing_bytes[5m] offset 5m)))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The change of the nodes of {{ $labels.job }} makes no progress. mortarmq cluster members says what it waits for."
+
+      # An even number is normal on the way, so it counts only after the change.
+      - alert: MortarmqEvenVoters
+        expr: >
+          max by (job) (mortarmq_cluster_nodes{role="voter"} and on (job, instance) topk by (job) (1, mortarmq_cluster_members_version)) % 2 == 0
+          unless sum by (job) (mortarmq_cluster_nodes{role!="voter"} and on (job, instance) topk by (job) (1, mortarmq_cluster_members_version)) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has an even number of voters, which bears no more faults than one voter fewer. Add or remove a node."
+
+      - alert: MortarmqNodeNotMember
+        expr: mortarmq_non_voter{reason!="learner"} == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} runs, but is no member of {{ $labels.job }} ({{ $labels.reason }}). Add it, or stop it."

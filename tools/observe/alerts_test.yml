@@ -410,3 +410,187 @@ tests:
             exp_annotations:
               summary: "Topic users is not being compacted. mortarmq topics describe names the cause."
       - {eval_time: 23m, alertname: MortarmqCompactionFailing, exp_alerts: []}
+
+  - name: a learner copies for long beside four voters, and the leader changes meanwhile
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '1x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '4x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '1x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n1"}'
+        values: '0x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n9"}'
+        values: '1x40 2x50'
+      - series: 'mortarmq_non_voter{job="mortarmq", instance="n9", reason="learner"}'
+        values: '1x90'
+      - series: 'mortarmq_learner_missing_bytes{job="mortarmq", instance="n1", learner="9"}'
+        values: '9000-100x30 stale'
+      - series: 'mortarmq_learner_missing_bytes{job="mortarmq", instance="n2", learner="9"}'
+        values: '_x31 5900-50x59'
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MortarmqQuorumSoft, exp_alerts: []}
+      - {eval_time: 20m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - {eval_time: 45m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqReadOnly, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqLeaderMissing, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqEvenVoters, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqNodeNotMember, exp_alerts: []}
+
+  - name: a learner stops gaining
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '1x60'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '3x60'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '0x60'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '1x60'
+      - series: 'mortarmq_learner_missing_bytes{job="mortarmq", instance="n1", learner="4"}'
+        values: '9000-100x20 7000+10x39'
+    alert_rule_test:
+      - {eval_time: 30m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - eval_time: 40m
+        alertname: MortarmqChangeStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq}
+            exp_annotations:
+              summary: "The change of the nodes of mortarmq makes no progress. mortarmq cluster members says what it waits for."
+
+  - name: a learner never connects, and the change is cancelled
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '1x20 2x20'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '3x41'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '0x41'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '1x20 0x20'
+      - series: 'mortarmq_learner_missing_bytes{job="mortarmq", instance="n1", learner="4"}'
+        values: '0x20 stale'
+    alert_rule_test:
+      - {eval_time: 9m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - eval_time: 11m
+        alertname: MortarmqChangeStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq}
+            exp_annotations:
+              summary: "The change of the nodes of mortarmq makes no progress. mortarmq cluster members says what it waits for."
+      - {eval_time: 22m, alertname: MortarmqChangeStalled, exp_alerts: []}
+
+  - name: a removal takes slow steps, and then none
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '1x8 2x8 3x30'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '1x48'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '4x8 3x8 2x30'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '0x48'
+    alert_rule_test:
+      - {eval_time: 17m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - {eval_time: 30m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - eval_time: 35m
+        alertname: MortarmqChangeStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq}
+            exp_annotations:
+              summary: "The change of the nodes of mortarmq makes no progress. mortarmq cluster members says what it waits for."
+
+  - name: four voters stay, and a node with older members does not hide it
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '2x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '4x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n2"}'
+        values: '1x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="voter"}'
+        values: '3x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="leaving"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="learner"}'
+        values: '1x90'
+    alert_rule_test:
+      - {eval_time: 55m, alertname: MortarmqEvenVoters, exp_alerts: []}
+      - {eval_time: 55m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - eval_time: 65m
+        alertname: MortarmqEvenVoters
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq}
+            exp_annotations:
+              summary: "mortarmq has an even number of voters, which bears no more faults than one voter fewer. Add or remove a node."
+
+  - name: five voters, of which one is cut off with older members
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n1"}'
+        values: '3x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="voter"}'
+        values: '5x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="leaving"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n1", role="learner"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_members_version{job="mortarmq", instance="n2"}'
+        values: '2x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="voter"}'
+        values: '4x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="leaving"}'
+        values: '0x90'
+      - series: 'mortarmq_cluster_nodes{job="mortarmq", instance="n2", role="learner"}'
+        values: '0x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n1"}'
+        values: '1x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n2"}'
+        values: '2x90'
+    alert_rule_test:
+      - {eval_time: 80m, alertname: MortarmqEvenVoters, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqChangeStalled, exp_alerts: []}
+      - {eval_time: 80m, alertname: MortarmqLeaderMissing, exp_alerts: []}
+      - eval_time: 5m
+        alertname: MortarmqReadOnly
+        exp_alerts:
+          - exp_labels: {severity: critical, job: mortarmq}
+            exp_annotations:
+              summary: "A node of mortarmq finds no leader, or leads and can commit nothing."
+
+  - name: a removed node keeps running, and a new one waits for a while
+    interval: 1m
+    input_series:
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n2"}'
+        values: '0x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n1"}'
+        values: '2x90'
+      - series: 'mortarmq_non_voter{job="mortarmq", instance="n1", reason="removed"}'
+        values: '1x90'
+      - series: 'mortarmq_quorum_state{job="mortarmq", instance="n4"}'
+        values: '2x30 0x59'
+      - series: 'mortarmq_non_voter{job="mortarmq", instance="n4", reason="joining"}'
+        values: '1x30 stale'
+    alert_rule_test:
+      - {eval_time: 20m, alertname: MortarmqReadOnly, exp_alerts: []}
+      - {eval_time: 20m, alertname: MortarmqLeaderMissing, exp_alerts: []}
+      - {eval_time: 20m, alertname: MortarmqNodeNotMember, exp_alerts: []}
+      - eval_time: 65m
+        alertname: MortarmqNodeNotMember
+        exp_alerts:
+          - exp_labels: {severity: warning, job: mortarmq, instance: n1, reason: removed}
+            exp_annotations:
+              summary: "n1 runs, but is no member of mortarmq (removed). Add it, or stop it."

@@ -116,6 +116,10 @@ mortarmq_quorum_state 0
 # TYPE mortarmq_cluster_nodes gauge
 # HELP mortarmq_learner_missing_bytes An estimate of what a learner has yet to copy. Only the leader has it.
 # TYPE mortarmq_learner_missing_bytes gauge
+# HELP mortarmq_cluster_members_version Rises with each step of a change of the members. Present once they have been changed.
+# TYPE mortarmq_cluster_members_version gauge
+# HELP mortarmq_non_voter 1 on a node that does not vote, by the reason: learner, joining or removed.
+# TYPE mortarmq_non_voter gauge
 # HELP mortarmq_topic_messages_produced_total Messages committed since the topic was created.
 # TYPE mortarmq_topic_messages_produced_total counter
 mortarmq_topic_messages_produced_total{topic="orders"} 18

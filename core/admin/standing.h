@@ -1,0 +1,21 @@
+// What a node itself is to its cluster, as /healthz, /readyz, /stats and /metrics name it.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "core/admin/stats.h"
+
+namespace mortar {
+
+// A node that is leaving still votes.
+enum class Standing : std::uint8_t { VOTER, LEARNER, JOINING, REMOVED };
+
+Standing standing_of(const NodeStatus& node);
+std::string_view standing_name(Standing standing);
+
+inline bool is_outside_cluster(Standing standing) {
+    return standing == Standing::JOINING || standing == Standing::REMOVED;
+}
+
+}  // namespace mortar

@@ -28,6 +28,8 @@ PARTITION_COUNT = 2
 TABLE, TABLE_KEY_COUNT = "table", 10
 SEND_INTERVAL_S = 0.1
 STALL_S = 45
+# librdkafka can hang for good if it loses all its connections twice within seconds, as docs/limits.md says. Steps are as far apart.
+RECORDS_BETWEEN_KILLS = round(6 / SEND_INTERVAL_S)
 RECORD_FORMAT = "record %p %o %v\\n"
 
 
@@ -217,6 +219,9 @@ class MemberChanges(KafkaCase):
         self.cluster.start()
 
     def change(self, added_count, removed):
+        if self.steps:
+            count = self.traffic.count + RECORDS_BETWEEN_KILLS
+            self.wait_until(lambda: self.traffic.count >= count, "steady traffic")
         arguments = change_arguments([start_new_node(self.cluster) for _ in range(added_count)], removed)
         self.wait_until(lambda: self.try_change(arguments), "a change that is not refused")
         destroy(removed)

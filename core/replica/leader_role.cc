@@ -34,6 +34,17 @@ FlowLimits shared_flow(const ReplicaOptions& options) {
     return flow;
 }
 
+// A learner itself knows only what it lacks of the base. The records of this term are sent to it afterwards.
+std::uint64_t lacking_term_bytes(const Leader& replication, NodeId node) {
+    const std::vector<FollowerStatus> learners = replication.learners();
+    const auto learner = std::ranges::find(learners, node, &FollowerStatus::node_id);
+    if (learner == learners.end() || learner->is_in_sync) return 0;
+    std::uint64_t most = learner->confirmed_bytes;
+    for (const FollowerStatus& follower : replication.followers())
+        most = std::max(most, follower.confirmed_bytes);
+    return most - learner->confirmed_bytes;
+}
+
 }  // namespace
 
 Error no_follower_error() {
@@ -541,7 +552,8 @@ void LeaderRole::on_heartbeat_ok(NodeId node, const peer::HeartbeatOk& response)
     if (response.disk) disks_.on_report(node, *response.disk, now);
     replication_.on_repair_state(node, response.needs_repair.value_or(false));
     if (!options_.is_voter(node)) {
-        missing_bytes_[node] = response.missing_bytes.value_or(0);
+        missing_bytes_[node] =
+            response.missing_bytes.value_or(0) + lacking_term_bytes(replication_, node);
         return;
     }
     const peer::FollowerReport report = response.report.value_or(peer::FollowerReport{});

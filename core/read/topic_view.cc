@@ -6,6 +6,11 @@
 #include "core/produce/publish.h"
 
 namespace mortar {
+namespace {
+
+constexpr Duration TERM_RECHECK_INTERVAL = milliseconds(50);
+
+}  // namespace
 
 Result<const Topic*> TopicView::find(TopicId topic_id) const {
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
@@ -106,11 +111,16 @@ Result<TopicView::Skipped> TopicView::wait_for_noted_ends(Fiber& fiber, NotedEnd
             const Result<Range> range = range_of({topic_id, end.partition});
             if (!range.ok()) skipped.emplace(end.partition, range.error());
             if (!range.ok() || range->last >= end.sequence) break;
-            const Result<void> woken = range->partition->committed().wait(fiber, deadline);
-            if (woken.is(ErrorCode::TIMED_OUT))
+            const Result<void> woken = range->partition->committed().wait(
+                fiber, std::min(deadline, deadline_after(clock_, TERM_RECHECK_INTERVAL)));
+            if (!woken.is(ErrorCode::TIMED_OUT)) {
+                MORTAR_TRY(woken);
+                continue;
+            }
+            // A deposed leader commits nothing, and cannot stand for election until its requests have ended.
+            if (clock_.now() >= deadline || term_.check_lease().is(ErrorCode::STALE_LEADER_EPOCH))
                 return make_error(ErrorCode::QUORUM_LOST,
                                   "the end of a partition is not committed: retry");
-            MORTAR_TRY(woken);
         }
     }
     return skipped;

@@ -1,4 +1,5 @@
 #include "core/fiber/group.h"
+#include "core/produce/commit_waiters.h"
 #include "core/read/kafka_sample.h"
 #include "tests/unit/read/read_world.h"
 
@@ -220,6 +221,29 @@ TEST_F(TopicReading, reports_the_end_from_which_it_counted_the_last_messages) {
         const auto& [position, end] = found.at(0);
         EXPECT_EQ(position.sequence, Sequence(2));
         EXPECT_EQ(end, Sequence(20));
+    });
+}
+
+TEST_F(TopicReading, a_wait_for_the_end_lasts_until_the_timeout_but_not_beyond_the_term) {
+    run([&] {
+        sole_node.commits = false;
+        const Record record{{}, {}, {}, now_unix_ms, leader_epoch, RecordKind::CLIENT, {},
+                            {}, {}, 1};
+        ASSERT_TRUE(table.find(KEY)->append(record).ok());
+        const MonoTime deposed_at = env.clock.now() + QUORUM_TIMEOUT + milliseconds(200);
+        const auto check_lease = [&]() -> Result<void> {
+            if (env.clock.now() < deposed_at) return {};
+            return make_error(ErrorCode::STALE_LEADER_EPOCH);
+        };
+        const TopicView leader(env.clock, metadata, table, {.check_lease = check_lease});
+        const auto wait = [&] {
+            return leader.wait_for_ends(*fiber, KEY.topic_id, std::span(&KEY.partition, 1));
+        };
+        const MonoTime began_at = env.clock.now();
+        EXPECT_TRUE(wait().is(ErrorCode::QUORUM_LOST));
+        EXPECT_GE(env.clock.now(), began_at + QUORUM_TIMEOUT);
+        EXPECT_TRUE(wait().is(ErrorCode::QUORUM_LOST));
+        EXPECT_LT(env.clock.now(), deposed_at + milliseconds(100));
     });
 }
 

@@ -101,10 +101,25 @@ Route::Attempt Route::next() {
 
 void Route::set_members(std::string_view addresses) {
     if (addresses.empty()) return;
+    members_ = split_addresses({std::string(addresses)});
+    members_.resize(std::min(members_.size(), MEMBER_COUNT_MAX));
     addresses_.resize(given_count_);
-    addresses_.emplace_back(addresses);
+    are_members_reachable_ =
+        are_members_reachable_ || std::ranges::any_of(members_, [this](const std::string& member) {
+            return member == current_ || std::ranges::count(addresses_, member) > 0;
+        });
+    list_members(false);
+}
+
+// Behind a load balancer, the members' own addresses may all drop packets, and each attempt would cost a timeout.
+void Route::list_members(bool tries_one) {
+    addresses_.resize(given_count_);
+    if (are_members_reachable_) {
+        addresses_.insert(addresses_.end(), members_.begin(), members_.end());
+    } else if (tries_one && !members_.empty()) {
+        addresses_.push_back(members_[tried_member_count_++ % members_.size()]);
+    }
     addresses_ = split_addresses(addresses_);
-    addresses_.resize(std::min(addresses_.size(), given_count_ + MEMBER_COUNT_MAX));
     next_index_ %= addresses_.size();
 }
 
@@ -177,6 +192,9 @@ void Route::begin_round() {
     tried_.clear();
     followed_.clear();
     const bool has_met = std::exchange(met_broker_, false);
+    if (!members_.empty())
+        list_members((!has_met && unanswered_rounds_ > 0) ||
+                     (round_ > 0 && round_ % SILENT_HINT_ROUNDS == 0));
     if (silent_hint_rounds_ > 0) --silent_hint_rounds_;
     if (!has_met) election_rounds_ = 0;
     if (has_met && election_rounds_ < ELECTION_ROUNDS_MAX) {

@@ -78,7 +78,8 @@ class Route {
 
     Attempt next();
     void on_end(const Ending& ending);
-    // A broker has named the cluster's members. They replace those that were named before.
+    // A broker has named the cluster's members. They replace those that were named before. Until one of them is known to be
+    // reachable, a round has at most one of them, mostly after two rounds in which no given address has responded.
     void set_members(std::string_view addresses);
     // The next attempt begins a new round.
     bool is_round_over() const { return preferred_.empty() && !find_untried(); }
@@ -96,6 +97,7 @@ class Route {
     Tried* find_tried(std::string_view address);
     void begin_anew(bool was_short);
     void begin_round();
+    void list_members(bool tries_one);
     Duration backoff(bool has_met_broker);
     Duration spread(Duration base);
     bool is_hurried() const;
@@ -103,6 +105,9 @@ class Route {
 
     std::vector<std::string> addresses_;
     std::size_t given_count_;  // the first ones of addresses_
+    std::vector<std::string> members_;
+    bool are_members_reachable_ = false;
+    std::size_t tried_member_count_ = 0;
     Rng rng_;
     std::size_t next_index_ = 0;
     std::string current_;    // tried last

@@ -1281,6 +1281,7 @@ from typing import Iterable
 DEFAULT_PORT = 7188
 _ADDRESS = re.compile(r"(?:\[(?P<ipv6>[^\[\]\s]+)\]|(?P<host>[^\[\]\s/]+?))(?::(?P<port>[0-9]+))?")
 _PAUSE_MIN, _PAUSE_WHILE_NODES_RESPOND, _PAUSE_MAX = 0.05, 0.2, 2.0
+_MEMBER_ROUND_ONE_IN = 15
 _SILENT_HINT_SECONDS = 10.0
 
 
@@ -1321,13 +1322,20 @@ class Cluster:
         self.addresses, self.token, self.tls, self.client_name = addresses, token, tls, client_name
         self.has_connected = False  # a node has accepted CONNECT
         self.leader = addresses[0]  # the address that last served a request
+        self.unproven_members: list[str] = []  # behind a load balancer, they may all drop packets
         self._given = addresses
+        self._reaches_members = False
 
-    def learn_members(self, connect_result: bytes) -> None:
+    def learn_members(self, connect_result: bytes, address: str) -> None:
         """A cluster whose nodes have been changed names them. They replace those that it named before."""
-        if len(connect_result) > 2:
-            named = connect_result[2 : 2 + int.from_bytes(connect_result[:2], "big")].decode(errors="replace").split(",")
-            self.addresses = list(dict.fromkeys([*self._given, *filter(_is_address, named)]))
+        if len(connect_result) <= 2:
+            return
+        named = connect_result[2 : 2 + int.from_bytes(connect_result[:2], "big")].decode(errors="replace").split(",")
+        members = [each for each in named if _is_address(each)]
+        self._reaches_members |= any(each in members for each in (address, *self._given))
+        self.unproven_members = [] if self._reaches_members else members
+        if self._reaches_members:
+            self.addresses = list(dict.fromkeys([*self._given, *members]))
 
 
 class Route:
@@ -1339,6 +1347,7 @@ class Route:
         self._unanswered = 0  # attempts in a row that reached no node
         self._is_hint = False
         self._silent_hint, self._silent_until = "", 0.0
+        self._tried_members = 0
 
     def on_served(self) -> None:
         self._cluster.leader = self.address
@@ -1357,6 +1366,10 @@ class Route:
         if hint and self._is_hint:
             self.address = hint
             return 0.0
+        if (members := self._cluster.unproven_members) and self._is_member_due():
+            self.address = members[self._tried_members % len(members)]
+            self._tried_members += 1
+            return 0.0
         self._index = (self._index + 1) % len(addresses)
         self.address = addresses[self._index]
         self._attempts += 1
@@ -1364,6 +1377,12 @@ class Route:
             return system_random.uniform(0, _PAUSE_MIN)
         rounds = 0 if was_silent else self._unanswered // len(addresses)  # a silent attempt has already waited
         return system_random.uniform(0.25, 1) * min(_PAUSE_WHILE_NODES_RESPOND * (1 << min(max(rounds - 1, 0), 4)), _PAUSE_MAX)
+
+    def _is_member_due(self) -> bool:
+        """One is tried at the end of a round, after two rounds without a response, or now and then while no node names a leader."""
+        addresses = self._cluster.addresses
+        rounds = self._attempts // len(addresses) + 1
+        return self.address == addresses[-1] and (self._unanswered >= 2 * len(addresses) or rounds % _MEMBER_ROUND_ONE_IN == 0)
 
     def _usable_hint(self, response: str, now: float) -> str | None:
         hint = re.match(r"leader node=\d+ addr=(\S+)", response)
@@ -1689,7 +1708,7 @@ class Link:
         if isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
-            self._cluster.learn_members(response)
+            self._cluster.learn_members(response, self._route.address)
             self._admission.on_accepted()
         elif response.name == "AUTH_FAILED":
             self._on_token_refused(response)

@@ -216,6 +216,25 @@ class Reconnecting(unittest.TestCase):
             pauses = [route.on_failed(0, None, was_silent) for _ in range(100)][10:]
             self.assertTrue(least <= min(pauses) < max(pauses) <= most, pauses)
 
+    def test_behind_a_load_balancer_the_members_are_tried_only_when_it_fails(self):
+        routing = importlib.import_module("mortarmq._route")
+        cluster = routing.Cluster(["L:1"], routing.Token(b""))
+        route = routing.Route(cluster)
+        named = b"\0\x0ba:1,b:1,c:1"
+        cluster.learn_members(named, route.address)
+
+        def attempts(count, response):
+            order = ""
+            for _ in range(count):
+                route.on_failed(0, response, False)
+                order += route.address[0]
+            return order
+
+        self.assertEqual(attempts(8, "leader unknown epoch=1"), "LLLLLLLL")
+        self.assertEqual(attempts(6, None), "LaLbLc")
+        cluster.learn_members(named, route.address)
+        self.assertEqual(cluster.addresses, ["L:1", "a:1", "b:1", "c:1"])
+
 
 class LostAcks(unittest.TestCase):
     def test_a_message_is_recognized_without_its_producer_only_by_its_timestamp(self):

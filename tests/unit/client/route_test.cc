@@ -92,6 +92,25 @@ TEST(Route, keeps_the_given_addresses_and_the_latest_members) {
     EXPECT_EQ(route.addresses(), (std::vector<std::string>{"a", "b", "d", "e"}));
 }
 
+TEST(Route, behind_a_load_balancer_tries_the_members_only_when_that_fails) {
+    Route route({"L"}, Rng(3));
+    const auto attempts = [&route](int count, bool responds) {
+        std::string order;
+        for (int i = 0; i < count; ++i) {
+            order += route.next().address;
+            route.on_end({.has_no_leader = responds});
+        }
+        return order;
+    };
+    EXPECT_EQ(route.next().address, "L");
+    route.set_members("a,b,c");
+    route.on_end({.has_no_leader = true});
+    EXPECT_EQ(attempts(8, true), "LLLLLLLL");
+    EXPECT_EQ(attempts(8, false), "LLLaLbLc");
+    route.set_members("a,b,c");
+    EXPECT_EQ(route.addresses(), (std::vector<std::string>{"L", "a", "b", "c"}));
+}
+
 TEST(Route, the_pause_ends_at_2_s_and_stays_random) {
     Route route({"a"}, Rng(3));
     next_failures(route, 10);

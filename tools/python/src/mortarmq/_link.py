@@ -163,7 +163,7 @@ class Link:
         if isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
-            self._cluster.learn_members(response)
+            self._cluster.learn_members(response, self._route.address)
             self._admission.on_accepted()
         elif response.name == "AUTH_FAILED":
             self._on_token_refused(response)

@@ -459,6 +459,7 @@ void Broker::build_replica() {
     replica.is_clustered = is_cluster();
     replica.may_found_cluster = !config.join;
     replica.care = options_.care;
+    replica.member_step_interval = options_.member_step_interval;
     replica.flow = options_.flow;
     replica.is_restored = is_restored();
     replica.shares_priority = [&parts](NodeId node) {
@@ -525,6 +526,7 @@ void Broker::follow_members(const std::vector<ClusterMember>& peers) {
         if (address.ok() && options_.on_peer_host) options_.on_peer_host(address->host);
     }
     parts_->links->set_peers(addresses);
+    if (parts_->kafka_brokers != nullptr) parts_->kafka_brokers->set_peers(ids);
     if (parts_->guard != nullptr) parts_->guard->set_peers(std::move(ids));
     if (parts_->server != nullptr) parts_->server->end_outdated_connections();
     const std::optional<ClusterMembership>& installed = parts_->replica->membership();

@@ -52,6 +52,7 @@ struct BrokerOptions {
     FlowLimits flow{};
     JournalOptions journal{};
     Duration retention_interval = seconds(1);
+    Duration member_step_interval = MEMBER_STEP_INTERVAL;
     std::uint64_t reserve_bytes = RESERVE_BYTES_DEFAULT;
     DeliveryObserver* delivery_observer = nullptr;  // must outlive the broker
     // Lower: this node stands for one that has not been upgraded yet (contract F6).

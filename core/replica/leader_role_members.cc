@@ -1,19 +1,17 @@
 // LeaderRole's part in a change of the members. member_changes.h decides, and an election carries out each step.
 #include <fmt/format.h>
 
+#include "core/base/assert.h"
 #include "core/fiber/deadline.h"
 #include "core/replica/leader_role.h"
 
 namespace mortar {
 namespace {
 
-// franz-go asks for metadata at most every 5 s. With faster steps, every node that it knows can be gone before it asks again.
-constexpr Duration STEP_INTERVAL = seconds(6);
-
 // A follower's time in sync begins anew with each election.
-bool is_settled(const std::vector<FollowerStatus>& followers, MonoTime now) {
-    return std::ranges::any_of(followers, [now](const FollowerStatus& each) {
-        return each.is_in_sync && now >= each.in_sync_since + STEP_INTERVAL;
+bool is_any_in_sync_since(const std::vector<FollowerStatus>& followers, MonoTime since) {
+    return std::ranges::any_of(followers, [since](const FollowerStatus& each) {
+        return each.is_in_sync && each.in_sync_since <= since;
     });
 }
 
@@ -80,8 +78,10 @@ void LeaderRole::watch_members() {
     if (!is_serving() || next_members_ || !won_.membership || !won_.membership->is_changing() ||
         !won_.offline.empty() || !holds_lease())
         return;
-    const MonoTime now = env_.clock.now();
-    if (!is_settled(followers(), now) && !is_settled(replication_.learners(), now)) return;
+    const MonoTime since = env_.clock.now() - options_.member_step_interval;
+    if (!is_any_in_sync_since(followers(), since) &&
+        !is_any_in_sync_since(replication_.learners(), since))
+        return;
     ChangeStep step = next_change_step(members_.current(), options_.self, member_problems());
     if (step.successor) succession_.request(*step.successor);
     next_members_ = std::move(step.next);
@@ -102,6 +102,7 @@ Result<void> LeaderRole::elect_next_members(Fiber& fiber) {
     if (!is_leading()) return {};
     office_.leave_office();
     heartbeats_->release(options_.self);
+    MORTAR_SOMETIMES(true, "members: a step begins");
     step_down("the members change");
     elections_.start_at_once();
     return {};

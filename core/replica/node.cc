@@ -346,6 +346,24 @@ std::string ReplicaNode::client_addresses() const {
     return text;
 }
 
+bool ReplicaNode::is_member(NodeId node) const {
+    const peer::Members* told = members_.excluded_by();
+    return told == nullptr ? options_.is_member(node) : told->membership.find(node) != nullptr;
+}
+
+bool ReplicaNode::is_removed() const {
+    const peer::Members* told = members_.excluded_by();
+    return told != nullptr && told->membership.was_removed(options_.self);
+}
+
+bool ReplicaNode::can_refer_to_members() const {
+    return is_removed() && !store_.is_blank() &&
+           std::ranges::any_of(
+               members_.excluded_by()->membership.members, [this](const ClusterMember& member) {
+                   return peers_->channel(member.node_id, peer::Lane::CONTROL) != nullptr;
+               });
+}
+
 void ReplicaNode::on_members_changed() {
     contact_.set_majority(options_.majority());
     prober_.set_other_nodes(nodes_after_self(options_));

@@ -101,7 +101,11 @@ class ReplicaNode final : public peer::PeerHandler,
     const std::vector<NodeId>& voters() const { return options_.priority; }
     // Where clients reach the members, separated by commas. Empty while they are the configured ones.
     std::string client_addresses() const;
-    bool is_member(NodeId node) const { return options_.is_member(node); }
+    // A removed node goes by the members that it was last told of.
+    bool is_member(NodeId node) const;
+    bool is_removed() const;
+    // It has been removed, and is connected to a member.
+    bool can_refer_to_members() const;
     NodeId node_id() const { return options_.self; }
 
     Result<void> check_leading() const;

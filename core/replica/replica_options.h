@@ -15,6 +15,9 @@
 
 namespace mortar {
 
+// franz-go asks for metadata at most every 5 s. With faster steps of a change, every node that it knows can be gone before it asks again.
+inline constexpr Duration MEMBER_STEP_INTERVAL = seconds(6);
+
 struct ReplicaOptions {
     NodeId self;
     std::vector<NodeId> nodes;          // the voters, ascending
@@ -43,6 +46,7 @@ struct ReplicaOptions {
     // It has peer links, even while it is the only voter.
     bool is_clustered = false;
     bool may_found_cluster = true;
+    Duration member_step_interval = MEMBER_STEP_INTERVAL;
     std::string client_address = {};  // as its peers know it
     // The members have changed. peers: all nodes to connect to. May be null.
     std::function<void(const std::vector<ClusterMember>& peers)> on_members = nullptr;

@@ -26,20 +26,37 @@ bool Brokers::send_call(NodeId node, ByteSpan call) const {
     return true;
 }
 
+void Brokers::set_peers(std::vector<NodeId> peers) {
+    peers_ = std::move(peers);
+    for (peer::PeerChannel* channel : accepted_) {
+        if (is_outsider(channel->peer())) tell_addresses(*channel);
+    }
+}
+
+bool Brokers::is_outsider(NodeId node) const {
+    return peers_ && std::ranges::count(*peers_, node) == 0;
+}
+
+void Brokers::tell_addresses(peer::PeerChannel& channel) const {
+    if (addresses_.empty() || channel.version() < peer::PEER_VERSION_OF_KAFKA) return;
+    std::string told = addresses_.at("");
+    for (const auto& [name, address] : addresses_) {
+        if (!name.empty() && channel.version() >= peer::PEER_VERSION_OF_KAFKA_LISTENERS)
+            told.append(" ").append(name).append("=").append(address);
+    }
+    channel.send_message(peer::Kafka{as_byte_span(told), {}});
+}
+
 void Brokers::on_channel_up(peer::PeerChannel& channel) {
-    if (!addresses_.empty() && channel.is_dialed() && channel.lane() == peer::Lane::CONTROL &&
-        channel.version() >= peer::PEER_VERSION_OF_KAFKA) {
-        std::string told = addresses_.at("");
-        for (const auto& [name, address] : addresses_) {
-            if (!name.empty() && channel.version() >= peer::PEER_VERSION_OF_KAFKA_LISTENERS)
-                told.append(" ").append(name).append("=").append(address);
-        }
-        channel.send_message(peer::Kafka{as_byte_span(told), {}});
+    if (channel.lane() == peer::Lane::CONTROL) {
+        if (!channel.is_dialed()) accepted_.push_back(&channel);
+        if (channel.is_dialed() || is_outsider(channel.peer())) tell_addresses(channel);
     }
     next_.on_channel_up(channel);
 }
 
 void Brokers::on_channel_down(peer::PeerChannel& channel) {
+    std::erase(accepted_, &channel);
     const auto found = live_.find(channel.peer());
     if (found != live_.end() && found->second.told_on == &channel) live_.erase(found);
     next_.on_channel_down(channel);

@@ -34,12 +34,18 @@ class Brokers final : public peer::PeerHandler {
     using OnCall = std::function<Result<void>(NodeId from, ByteSpan call)>;
     void set_on_call(OnCall on_call) { on_call_ = std::move(on_call); }
 
+    // After a change of the members, this node dials only these. It tells the others its addresses on their own connections, so
+    // that a removed node can refer its clients.
+    void set_peers(std::vector<NodeId> peers);
+
     void on_channel_up(peer::PeerChannel& channel) override;
     void on_channel_down(peer::PeerChannel& channel) override;
     Result<void> on_frame(Fiber& fiber, peer::PeerChannel& channel, peer::Op op,
                           ByteSpan payload) override;
 
   private:
+    bool is_outsider(NodeId node) const;
+    void tell_addresses(peer::PeerChannel& channel) const;
     Result<void> on_addresses(const peer::PeerChannel& channel, std::string_view told);
 
     Log& log_;
@@ -48,6 +54,8 @@ class Brokers final : public peer::PeerHandler {
     peer::PeerHandler& next_;
     std::map<NodeId, Entry> live_;
     OnCall on_call_;
+    std::optional<std::vector<NodeId>> peers_;
+    std::vector<peer::PeerChannel*> accepted_;  // of lane CONTROL
 };
 
 }  // namespace mortar::kafka

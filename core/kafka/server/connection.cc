@@ -246,6 +246,13 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
                                const std::shared_ptr<Response>& response) {
     if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
     ConnectedCaller& access = *MORTAR_TRY(login_.access(request.client_id));
+    // Its topics and rights are out of date. It responds once, so that the client does not keep asking this node.
+    if (node_.replica.is_removed()) {
+        if (request.api->key != ApiKey::METADATA)
+            return make_error(ErrorCode::INVALID_ARGUMENT,
+                              "this node has been removed from the cluster");
+        is_stopped_ = true;
+    }
     const std::string_view host = std::string_view(peer_).substr(0, peer_.rfind(':'));
     Call call{fiber,
               node_,

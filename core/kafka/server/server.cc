@@ -13,7 +13,7 @@ void Server::serve(Fiber& fiber, Listener& listener, std::string_view name) {
             log_.warn("connection_refused", (*accepted)->peer_address(),
                       "the maximum of connections is reached");
             (*accepted)->close();
-        } else if (node_.replica.is_cut_off()) {
+        } else if (node_.replica.is_cut_off() && !node_.replica.can_refer_to_members()) {
             // Clients ask a node that they are connected to for the leader, and would keep asking this one.
             log_.warn("connection_refused", (*accepted)->peer_address(),
                       "this node is cut off from the other nodes");

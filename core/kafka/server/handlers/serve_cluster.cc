@@ -152,10 +152,29 @@ Status check_coordinator_key(const Call& call, FindCoordinatorRequest::KeyType t
                         : Status{Code::GROUP_AUTHORIZATION_FAILED, allowed.error().detail};
 }
 
+// A removed node names the members, and leaves the topics to them. It cannot list all topics, because one may be missing.
+MetadataResponse refer_to_members(Call& call, const MetadataRequest& request) {
+    MetadataResponse response;
+    response.brokers = call.brokers();
+    if (!request.topics || response.brokers.empty()) {
+        call.close_reason = "this node has been removed from the cluster";
+        return {};
+    }
+    response.cluster_id = to_hex(call.node.promises.cluster_id());
+    response.topics.count = request.topics->size();
+    response.topics.make = [&request](std::size_t index) {
+        const MetadataRequest::Topic& asked = request.topics->at(index);
+        return MetadataResponse::Topic{Code::LEADER_NOT_AVAILABLE,
+                                       std::optional<std::string>(asked.name), asked.id};
+    };
+    return response;
+}
+
 }  // namespace
 
 MetadataResponse serve(Call& call, const MetadataRequest& request) {
     Node& node = call.node;
+    if (node.replica.is_removed()) return refer_to_members(call, request);
     const Result<std::vector<NodeId>> in_sync = node.controller.catch_up(call.fiber);
     const bool is_by_name =
         request.topics && std::ranges::none_of(*request.topics, [&call](const auto& topic) {

@@ -9,20 +9,55 @@
 
 namespace mortar::sim {
 
+namespace {
+
+std::vector<Image> durable_images(const AvailabilityChecker::Brokers& brokers) {
+    std::vector<Image> images;
+    images.reserve(brokers.size());
+    for (const auto& broker : brokers)
+        images.push_back(broker->durable_image());
+    return images;
+}
+
+}  // namespace
+
+AvailabilityChecker::AvailabilityChecker(SimWorld& world, const Brokers& brokers,
+                                         const std::deque<Traffic>& traffic)
+    : world_(world),
+      brokers_(brokers),
+      traffic_(traffic),
+      history_(durable_images(brokers), present_brokers(brokers).size()) {}
+
 std::vector<AvailabilityChecker::Majority> AvailabilityChecker::smallest_majorities(
-    std::size_t broker_count) {
+    BrokerSet voters) {
     std::vector<Majority> all;
-    for (unsigned members = 0; members < 1U << broker_count; ++members) {
-        Majority majority;
-        for (std::size_t broker = 0; broker < broker_count; ++broker) {
-            if ((members >> broker & 1) != 0) majority.push_back(broker);
+    for (unsigned long bits = 0; bits <= voters.to_ulong(); ++bits) {
+        const BrokerSet members(bits);
+        if ((members & ~voters).any() || members.count() != voters.count() / 2 + 1) continue;
+        Majority& majority = all.emplace_back();
+        for (std::size_t broker = 0; broker < members.size(); ++broker) {
+            if (members[broker]) majority.push_back(broker);
         }
-        if (majority.size() == broker_count / 2 + 1) all.push_back(std::move(majority));
     }
     return all;
 }
 
+// A step of a change is no fault, so the new majorities inherit the time for which the old ones have lasted.
+void AvailabilityChecker::follow_voters() {
+    const BrokerSet voters = history_.present().voters;
+    if (std::exchange(voters_, voters) == voters) return;
+    majorities_ = smallest_majorities(voters);
+    for (const auto& [whose, since] : std::exchange(able_since_, {})) {
+        for (const Majority& majority : majorities_) {
+            MonoTime& inherited =
+                able_since_.try_emplace({whose.first, majority}, since).first->second;
+            inherited = std::min(inherited, since);
+        }
+    }
+}
+
 Result<void> AvailabilityChecker::look() {
+    follow_voters();
     const bool has_fault =
         !std::ranges::all_of(majorities_, [this](const Majority& each) { return works(each); });
     for (const Traffic& traffic : traffic_) {

@@ -1,4 +1,4 @@
-// AvailabilityChecker: while a majority of the brokers works and holds a partition, no client of that partition waits for long.
+// AvailabilityChecker: while a majority of the voters works and holds a partition, no client of that partition waits for long.
 // It asks the simulated machines, disks and links which majorities there are:
 //   - A broker works if its process runs and its disk neither hangs nor is slowed down.
 //   - A link works if it is not cut and carries twice what the clients offer.
@@ -27,11 +27,12 @@ class AvailabilityChecker {
   public:
     using Brokers = std::vector<std::unique_ptr<BrokerNode>>;
 
-    AvailabilityChecker(SimWorld& world, const Brokers& brokers, const std::deque<Traffic>& traffic)
-        : world_(world), brokers_(brokers), traffic_(traffic) {}
+    AvailabilityChecker(SimWorld& world, const Brokers& brokers,
+                        const std::deque<Traffic>& traffic);
 
     // Call it often, and after each change to the faults.
     Result<void> look();
+    VoterHistory& voters() { return history_; }
     void on_leader_silenced() { silenced_at_ = world_.now(); }
 
     // How often a partition's clients were judged while a broker or a link did not work.
@@ -41,7 +42,8 @@ class AvailabilityChecker {
   private:
     using Majority = std::vector<std::size_t>;  // indexes of brokers, ascending
 
-    static std::vector<Majority> smallest_majorities(std::size_t broker_count);
+    static std::vector<Majority> smallest_majorities(BrokerSet voters);
+    void follow_voters();
     static bool works(BrokerNode& broker);
     // Of the slowest path between its brokers; 0 if one is cut.
     std::int64_t link_bytes_per_second(const Majority& majority) const;
@@ -56,7 +58,9 @@ class AvailabilityChecker {
     SimWorld& world_;
     const Brokers& brokers_;
     const std::deque<Traffic>& traffic_;
-    std::vector<Majority> majorities_ = smallest_majorities(brokers_.size());
+    VoterHistory history_;
+    BrokerSet voters_;
+    std::vector<Majority> majorities_;
     std::map<std::pair<PartitionKey, Majority>, MonoTime> able_since_;
     std::map<std::pair<PartitionKey, std::size_t>, LogFollower> replicas_;  // by broker
     std::optional<MonoTime> silenced_at_;

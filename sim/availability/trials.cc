@@ -6,6 +6,7 @@
 #include <array>
 
 #include "core/replica/leader_role.h"
+#include "sim/availability/member_trial.h"
 #include "sim/availability/watched_cluster.h"
 #include "sim/base/format_plan.h"
 #include "sim/base/script_names.h"
@@ -34,13 +35,15 @@ class AvailabilityTrial {
                                        &AvailabilityTrial::kill_leader_during_catch_up,
                                        &AvailabilityTrial::strike_during_catch_up,
                                        &AvailabilityTrial::crash_repeatedly,
-                                       &AvailabilityTrial::cut_peers_repeatedly};
+                                       &AvailabilityTrial::cut_peers_repeatedly,
+                                       &AvailabilityTrial::change_members};
         static_assert(FAULTS.size() == AVAILABILITY_NAMES.size());
         using enum ClientProtocol;
         MORTAR_TRY(watched_.add_traffic({"native", NATIVE, NATIVE}));
         MORTAR_TRY(watched_.add_traffic({"kafka", KAFKA, KAFKA}));
         MORTAR_TRY(watch_between(0, 1'000));
-        if (cluster_.brokers().size() > 3) MORTAR_TRY(lose_another_node(FAULTS.at(number - 1)));
+        if (cluster_.brokers().size() > 3 && number != AVAILABILITY_MEMBER_CHANGE)
+            MORTAR_TRY(lose_another_node(FAULTS.at(number - 1)));
         MORTAR_TRY((this->*FAULTS.at(number - 1))());
         // A broker that is preferred but still useless must not get the leadership back.
         const Duration extra = rng_.one_in(8) ? PREFERRED_LEADER_WAIT + PAUSE_MAX : seconds(1);
@@ -169,6 +172,8 @@ class AvailabilityTrial {
                       (asked.ok() ? " begins" : " is refused"));
         return {};
     }
+
+    Result<void> change_members() { return change_members_under_watch(watched_); }
 
     Result<void> crash_repeatedly() {
         return flap([this](BrokerNode& victim, std::int64_t) { return restart(victim); });
@@ -340,9 +345,11 @@ class AvailabilityTrial {
 };
 
 // The disks and the network are as varied as the run's. No message expires or fails.
-Params trial_params(const Params& of_run) {
+Params trial_params(std::uint64_t number, const Params& of_run) {
     std::map<std::string, std::uint64_t> pins = {
         {"format", format_plan(of_run).last < 4 ? FORMAT_STARTS_AT_3 : FORMAT_STARTS_AT_4},
+        {"spare_nodes", number == AVAILABILITY_MEMBER_CHANGE ? MEMBER_TRIAL_SPARE_COUNT : 0},
+        {"member_step_ms", MEMBER_STEP_INTERVAL.to_ms()},
         {"kafka", 1},
         {"kafka_join_delay_ms", 0},
         {"replication_window_bytes", TRIAL_WINDOW_BYTES},
@@ -369,7 +376,7 @@ Result<std::uint64_t> run_trial_on(Site& site, std::uint64_t number) {
 
 Result<std::uint64_t> run_availability_trial(std::uint64_t number, const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "run: an availability trial follows");
-    const Params params = trial_params(scene.params);
+    const Params params = trial_params(number, scene.params);
     const auto site =
         std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
     Result<std::uint64_t> checks = run_trial_on(*site, number);

@@ -7,7 +7,6 @@
 namespace mortar::sim {
 namespace {
 
-constexpr Duration AVAILABILITY_LOOK_EVERY = milliseconds(50);
 // Longer than any trial.
 constexpr Duration FOR_GOOD = seconds(3'600);
 
@@ -33,14 +32,13 @@ void WatchedCluster::start_client(Traffic& traffic, bool is_producer) {
     const Traffic::Plan& plan = traffic.plan();
     SimNode& node =
         cluster_.world().add_node(plan.topic + (is_producer ? "-producer" : "-consumer"));
-    const std::size_t broker_count = cluster_.brokers().size();
     std::unique_ptr<SteadyClient> program;
     if ((is_producer ? plan.producer : plan.consumer) == ClientProtocol::KAFKA) {
         const auto make = is_producer ? make_steady_kafka_producer : make_steady_kafka_consumer;
-        program = make(node, traffic, broker_count);
+        program = make(node, traffic, founder_count_);
     } else {
         const auto make = is_producer ? make_steady_native_producer : make_steady_native_consumer;
-        program = make(node, traffic, {client_addresses(broker_count), CLIENT_TOKEN});
+        program = make(node, traffic, {client_addresses(founder_count_), CLIENT_TOKEN});
     }
     node.scheduler().spawn("app.steady", [this, &node, client = program.get()](Fiber& fiber) {
         const Result<void> ended = client->run(fiber);
@@ -57,12 +55,12 @@ Result<void> WatchedCluster::look() {
 }
 
 Result<void> WatchedCluster::watch_until(const std::string& what,
-                                         const std::function<bool()>& is_met) {
+                                         const std::function<bool()>& is_met, Duration look_every) {
     constexpr Duration PATIENCE = seconds(120);
     const MonoTime limit = cluster_.world().now() + PATIENCE;
     MORTAR_TRY(look());
     while (!is_met() && cluster_.world().now() < limit) {
-        cluster_.wait(AVAILABILITY_LOOK_EVERY);
+        cluster_.wait(look_every);
         MORTAR_TRY(look());
     }
     return cluster_.expect(is_met(), what);

@@ -26,10 +26,13 @@ class WatchedCluster {
 
     DrillCluster& cluster() { return cluster_; }
     const AvailabilityChecker& checker() const { return checker_; }
+    VoterHistory& voters() { return checker_.voters(); }
 
     // Creates the topic, and returns once a message has passed through it.
     Result<Traffic*> add_traffic(const Traffic::Plan& plan);
     Result<void> watch(Duration duration);
+    Result<void> watch_until(const std::string& what, const std::function<bool()>& is_met,
+                             Duration look_every = milliseconds(50));
     // Until every client has finished with all that has been offered to it by now.
     Result<void> watch_until_caught_up();
     // Offers no more, and expects each message to be acknowledged and received.
@@ -56,9 +59,10 @@ class WatchedCluster {
 
     void start_client(Traffic& traffic, bool is_producer);
     Result<void> look();
-    Result<void> watch_until(const std::string& what, const std::function<bool()>& is_met);
 
     DrillCluster& cluster_;
+    std::size_t founder_count_ =
+        present_brokers(cluster_.brokers()).size();  // clients are given only these
     std::deque<Traffic> traffic_;
     std::vector<Client> clients_;
     AvailabilityChecker checker_;

@@ -68,6 +68,22 @@ std::string broker_name(std::size_t index, std::size_t count) {
     return count == 1 ? "broker" : "broker" + std::to_string(index + 1);
 }
 
+std::size_t broker_count_of(const Params& params) {
+    return static_cast<std::size_t>(params["nodes"] + params["spare_nodes"]);
+}
+
+MembershipChange::Added added_member(NodeId node_id) {
+    return {node_id, address_of("broker" + std::to_string(node_id.value), PEER_PORT)};
+}
+
+std::vector<BrokerNode*> present_brokers(const std::vector<std::unique_ptr<BrokerNode>>& brokers) {
+    std::vector<BrokerNode*> present;
+    for (const auto& broker : brokers) {
+        if (!broker->is_retired) present.push_back(broker.get());
+    }
+    return present;
+}
+
 std::vector<std::string> client_addresses(std::size_t broker_count) {
     std::vector<std::string> addresses;
     for (std::size_t i = 0; i < broker_count; ++i)
@@ -100,6 +116,20 @@ std::uint32_t group_member_limit(const Params& params) {
     return has_large_group(params) ? GROUP_MEMBER_COUNT_MAX : FORMAT_1_MEMBER_COUNT_MAX;
 }
 
+BrokerNode::BrokerNode(SimNode& node, std::size_t index, const Params& params, OnEnd on_end)
+    : node_(node),
+      index_(index),
+      params_(params),
+      on_end_(std::move(on_end)),
+      peers_(first_brokers(params["nodes"])) {
+    if (!peers_[index]) configure_to_join(peers_);
+}
+
+void BrokerNode::configure_to_join(BrokerSet peers) {
+    peers_ = peers.set(index_);
+    joins_ = true;
+}
+
 BrokerOptions BrokerNode::options() const {
     BrokerOptions options;
     options.config = dev_config();
@@ -127,7 +157,9 @@ BrokerOptions BrokerNode::options() const {
     options.retention_interval = RETENTION_EVERY;
     options.reserve_bytes = SMALL_RESERVE_BYTES;
     options.care.scrub_pause = milliseconds(static_cast<std::int64_t>(params_["scrub_pause_ms"]));
-    const auto count = static_cast<std::size_t>(params_["nodes"]);
+    options.member_step_interval =
+        milliseconds(static_cast<std::int64_t>(params_["member_step_ms"]));
+    const std::size_t count = broker_count_of(params_);
     if (has_kafka(params_)) {
         options.config.listen_kafka = address_of("0.0.0.0", KAFKA_PORT);
         options.config.advertise_kafka = kafka_address(index_, count);
@@ -143,11 +175,13 @@ BrokerOptions BrokerNode::options() const {
             static_cast<std::uint32_t>(KAFKA_HEARTBEAT_INTERVAL.to_ms());
     }
     if (count == 1) return options;
-    options.config.node_id = NodeId(static_cast<std::uint16_t>(index_ + 1));
+    options.config.node_id = node_id();
+    options.config.join = joins_;
     options.config.listen_peer = address_of("0.0.0.0", PEER_PORT);
     options.config.peers.clear();
     options.config.leader_priority.clear();
     for (std::size_t i = 0; i < count; ++i) {
+        if (!peers_[i]) continue;
         const NodeId id(static_cast<std::uint16_t>(i + 1));
         const std::string host = broker_name(i, count);
         options.config.peers.push_back(

@@ -22,7 +22,10 @@ inline constexpr std::uint16_t CLIENT_PORT = 7188;
 inline constexpr std::uint16_t PEER_PORT = 7189;
 inline constexpr std::uint16_t KAFKA_PORT = 9092;
 
+// The founders of the cluster, and the spare ones.
+std::size_t broker_count_of(const Params& params);
 std::string broker_name(std::size_t index, std::size_t count);
+MembershipChange::Added added_member(NodeId node_id);
 // host:port, in order of the brokers.
 std::vector<std::string> client_addresses(std::size_t broker_count);
 std::string kafka_address(std::size_t index, std::size_t count);
@@ -41,11 +44,11 @@ class BrokerNode {
   public:
     // on_end: run ended by itself or after stop(); not when the node died.
     using OnEnd = std::function<void(BrokerNode&, const Result<void>&)>;
-    BrokerNode(SimNode& node, std::size_t index, const Params& params, OnEnd on_end)
-        : node_(node), index_(index), params_(params), on_end_(std::move(on_end)) {}
+    BrokerNode(SimNode& node, std::size_t index, const Params& params, OnEnd on_end);
 
     SimNode& node() { return node_; }
     std::size_t index() const { return index_; }
+    NodeId node_id() const { return NodeId(static_cast<std::uint16_t>(index_ + 1)); }
     const std::string& name() const { return node_.name(); }
     Broker* broker() { return broker_.get(); }  // nullptr while the node is down
 
@@ -53,6 +56,8 @@ class BrokerNode {
     void install();
     // Its disk is empty: the next start begins with install.
     void on_wiped() { is_bare_ = true; }
+    // From its next start on, it has the setting `join`, and these brokers and itself as its peers.
+    void configure_to_join(BrokerSet peers);
     void start();
     // SIGTERM.
     void stop();
@@ -94,6 +99,11 @@ class BrokerNode {
     // It was put back to an old image, and may end with OUTDATED_DISK once.
     bool owes_outdated_exit = false;
 
+    // The operator has been told that the change which removes it is done.
+    bool is_removed = false;
+    // Its machine is out of use, and nothing starts it.
+    bool is_retired = false;
+
     // As the run has seen it; ends with the life.
     bool serving = false;
     bool stopping = false;
@@ -110,8 +120,13 @@ class BrokerNode {
     std::unique_ptr<Broker> broker_;
     std::shared_ptr<JournalView> durable_journal_ = std::make_shared<JournalView>();
     std::shared_ptr<JournalView> cached_journal_ = std::make_shared<JournalView>();
+    BrokerSet peers_;
+    bool joins_ = false;
     bool is_bare_ = false;
     std::uint16_t running_peer_version_ = 0;
 };
+
+// Those that are not retired.
+std::vector<BrokerNode*> present_brokers(const std::vector<std::unique_ptr<BrokerNode>>& brokers);
 
 }  // namespace mortar::sim

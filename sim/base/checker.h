@@ -34,6 +34,7 @@
 #include "sim/image/image_reader.h"
 #include "sim/image/replaced_disk.h"
 #include "sim/image/replica_marks.h"
+#include "sim/image/voter_history.h"
 
 namespace mortar::sim {
 
@@ -388,6 +389,29 @@ struct WorldView {
         [](PartitionKey, Sequence) { return std::optional<Sequence>(); };
     // Topics that were filled by an import, so that some sequences may have no message.
     std::set<TopicId> imported = {};
+    // Null if all brokers are the voters throughout.
+    std::shared_ptr<VoterHistory> members = nullptr;
+
+    BrokerSet voters_in(LeaderEpoch leader_epoch) const {
+        return members ? members->voters_in(leader_epoch) : first_brokers(durable.size());
+    }
+    BrokerSet present_voters() const {
+        return members ? members->present().voters : first_brokers(durable.size());
+    }
+    bool is_majority(BrokerSet brokers, LeaderEpoch written_in) const {
+        return members ? members->is_majority(brokers, written_in)
+                       : brokers.count() > durable.size() / 2;
+    }
+    // find(broker) returns the epoch in which that broker's copy was written, or nothing. Only as many brokers as needed are asked.
+    template <class Find>
+    bool is_on_majority(const Find& find) const {
+        BrokerSet holders;
+        for (std::size_t broker = 0; broker < durable.size(); ++broker) {
+            const std::optional<LeaderEpoch> written_in = find(broker);
+            if (written_in && is_majority(holders.set(broker), *written_in)) return true;
+        }
+        return false;
+    }
 
     // The last record that may leave this log's files.
     Sequence freed_through(PartitionKey log) const {

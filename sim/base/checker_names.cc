@@ -116,6 +116,9 @@ const std::vector<CheckerInfo>& checker_list() {
         {112, "compacted-table",
          "a scan folds to the acknowledged table, and an idle topic shrinks to its live messages"},
         {120, "imports", "a mirror holds its source's records at their offsets, and nothing else"},
+        {130, "safe-member-changes",
+         "voters change one at a time, and when a change is done the removed brokers are not "
+         "needed"},
     };
     return CHECKERS;
 }

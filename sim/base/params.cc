@@ -72,7 +72,11 @@ struct Row {
 std::vector<Row> world_rows() {
     using enum Part;
     return {
-        {WORLD, "nodes", "", "broker nodes: 1, 3 or 5", 1, 5, always(3), one_of({1, 3, 3, 3})},
+        {WORLD, "nodes", "", "broker nodes: 1, 3 or 5", 1, 5, rarely(5, 16, {3}),
+         one_of({1, 3, 3, 3})},
+        {WORLD, "spare_nodes", "",
+         "further brokers, with which an operator changes a cluster's members", 0, 4,
+         one_of({2, 3, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})},
         {WORLD, "duration_s", "s", "simulated time with faults on", 1, 3600, always(30),
          one_of({10, 30, 30, 60})},
         {WORLD, "duration_ms", "ms", "as duration_s and in its place, 0 = not", 0, 3600000,
@@ -357,6 +361,14 @@ std::vector<Row> broker_rows() {
         {OPERATOR, "regression", "",
          "a script that leads a new cluster to a fixed bug; files in seeds/ select it", 0,
          REGRESSION_NAMES.size(), one_of({0})},
+        {OPERATOR, "member_step_ms", "ms",
+         "with spare_nodes, the time between two steps of a change", 0, 6000,
+         one_of({0, 0, 0, 300, 300, 1000, 6000})},
+        {OPERATOR, "step_faults", "",
+         "1 = with spare_nodes, crashes and partitions strike the steps", 0, 1, one_of({0, 1, 1})},
+        {OPERATOR, "small_clusters", "",
+         "1 = with spare_nodes, a change may leave one or two voters, and no disk is damaged", 0, 1,
+         one_of({0, 0, 0, 1})},
         {OPERATOR, "graceful_restarts", "", "orderly restarts of a broker", 0, 100,
          one_of({0, 0, 1, 3})},
         {OPERATOR, "low_disk_ms", "ms",
@@ -402,6 +414,8 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     const auto version = pins.find(SCENARIO_VERSION_PARAMETER);
     if (version == pins.end()) return;
     if (version->second <= 2 && !is_wide) pins.try_emplace("nodes", 1);
+    if (version->second <= 10 && !is_wide) pins.try_emplace("nodes", 3);
+    if (version->second <= 10) pins.try_emplace("spare_nodes", 0);
     if (version->second <= 3) pins.try_emplace("format", FORMAT_STAYS_1);
     if (version->second <= 6) pins.try_emplace("kafka", 0);
     if (version->second <= 6) pins.try_emplace("growth", 0);
@@ -419,6 +433,14 @@ void add_implied_pins(std::map<std::string, std::uint64_t>& pins, bool is_wide) 
     for (const char* name : {"kafka_protocol", "kafka_timeouts", "kafka_sessions", "topic_settings",
                              "overload", "interruptions"})
         pins.try_emplace(name, 0);
+}
+
+// Who names the number of brokers or a script expects a cluster that stays as it is. The scripts are written for three brokers.
+void pin_fixed_cluster(std::map<std::string, std::uint64_t>& pins, bool is_wide) {
+    const bool has_script = std::ranges::any_of(
+        pins, [](const auto& pin) { return pin.second != 0 && !script_names(pin.first).empty(); });
+    if (has_script && !is_wide) pins.try_emplace("nodes", 3);
+    if (has_script || pins.contains("nodes")) pins.try_emplace("spare_nodes", 0);
 }
 
 // Upgraded clusters serve Kafka's clients in format 3 until their operators raise it.
@@ -460,6 +482,7 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     const bool is_wide = wide != pins.end() && wide->second != 0;
     std::map<std::string, std::uint64_t> fixed = pins;
     add_implied_pins(fixed, is_wide);
+    pin_fixed_cluster(fixed, is_wide);
     if (pins.contains("transactions") && pins.at("transactions") != 0)
         fixed.try_emplace("kafka", 1);
     const std::uint64_t newest_format =
@@ -478,6 +501,9 @@ Params::Params(std::uint64_t seed, const std::map<std::string, std::uint64_t>& p
     }
     if (!fixed.contains("format") && draws_format_3_for_kafka(seed, values_))
         values_["format"] = FORMAT_STARTS_AT_3;
+    if (values_["nodes"] == 1) values_["spare_nodes"] = 0;
+    if (!fixed.contains("availability") && values_["spare_nodes"] != 0)
+        values_["availability"] = AVAILABILITY_MEMBER_CHANGE;
 }
 
 std::uint64_t Params::operator[](const std::string& name) const {

@@ -591,6 +591,16 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "transaction checker: a backup has a decision without its marker",
          "a restore would complete the commit"},
 
+        // Changes of the members.
+        {NONE, "availability: new clients know only removed brokers",
+         "those must refer them to the members"},
+        {THREE, "members: a step begins", "a moment for an ambush"},
+        {THREE, "members: a fault strikes a step", "only some brokers may have saved it"},
+        {THREE, "members: a change is refused", "it would break a rule, or lose the majority"},
+        {THREE, "members: a change is done", "the removed disks may be destroyed"},
+        {THREE, "members: a removed broker returns with an empty disk",
+         "it knows only its configuration"},
+
         // Compaction.
         {BOTH, "compaction: the key map is full", "the pass ends early, and another follows"},
         {BOTH, "compaction: tombstones have expired", "a pass begins without new messages", OFTEN},

@@ -29,7 +29,9 @@ struct RareEvent {
 
 // Scripted tests reach these too, but a default sweep must also reach each while the random faults last, in the main cluster.
 // A report counts that under a second name.
-inline constexpr std::array<std::string_view, 12> EVENTS_UNDER_FAULTS = {
+inline constexpr std::array<std::string_view, 14> EVENTS_UNDER_FAULTS = {
+    "members: a step begins",
+    "members: a change is done",
     "kafka: a fetch returns records",
     "compaction: readers are switched",
     "compaction: an interrupted pass is continued",

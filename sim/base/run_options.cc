@@ -1,5 +1,6 @@
 #include "sim/base/run_options.h"
 
+#include "sim/base/params.h"
 #include "sim/base/scenario.h"
 
 namespace mortar::sim {
@@ -7,6 +8,14 @@ namespace mortar::sim {
 std::map<std::string, std::uint64_t> RunOptions::effective_pins() const {
     std::map<std::string, std::uint64_t> all = pins;
     if (scenario != nullptr) all.merge(scenario->default_pins(seed));
+    // Only the default faults come with five brokers and with changes of the members.
+    if (scenario != nullptr || nemesis != "swarm" || !script.empty()) {
+        const auto wide = all.find("wide");
+        const auto version = all.find(SCENARIO_VERSION_PARAMETER);
+        const bool is_wide = wide != all.end() && wide->second != 0;
+        if (!is_wide && (version == all.end() || version->second > 10)) all.try_emplace("nodes", 3);
+        all.try_emplace("spare_nodes", 0);
+    }
     return all;
 }
 

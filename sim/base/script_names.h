@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <cstdint>
 
 namespace mortar::sim {
 
@@ -21,9 +22,10 @@ inline constexpr std::array DRILL_NAMES = {"lost-node",
                                            "deposed-mutation",
                                            "retention-holds"};
 
-inline constexpr std::array AVAILABILITY_NAMES = {"lost-node",    "silent-node", "peer-cut",
-                                                  "slow-link",    "bad-disk",    "backlog",
-                                                  "second-fault", "crash-loop",  "flapping-link"};
+inline constexpr std::array AVAILABILITY_NAMES = {
+    "lost-node", "silent-node",  "peer-cut",   "slow-link",     "bad-disk",
+    "backlog",   "second-fault", "crash-loop", "flapping-link", "member-change"};
+inline constexpr std::uint64_t AVAILABILITY_MEMBER_CHANGE = 10;
 
 inline constexpr std::array ACCEPTANCE_NAMES = {"age-limit",         "size-limit",
                                                 "group-holds",       "reader-holds",

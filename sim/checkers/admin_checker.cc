@@ -240,11 +240,12 @@ class AdminDurable final : public Checker {
               [&] { return Seen{what + " is not in the catalog"}; });
         const MutationId last = catalog.last_mutation();
         std::size_t copies = 0;
-        for (std::size_t broker = 0; broker < brokers_.size() && copies <= brokers_.size() / 2;
-             ++broker) {
-            if (has_synced_mutation(world_, broker, last)) ++copies;
-        }
-        judge(copies > brokers_.size() / 2,
+        const auto find = [&](std::size_t broker) -> std::optional<LeaderEpoch> {
+            if (!has_synced_mutation(world_, broker, last)) return std::nullopt;
+            ++copies;
+            return catalog.last_leader_epoch();
+        };
+        judge(world_.is_on_majority(find),
               "an administrative request gets OK only after a majority has synced it", [&] {
                   return Seen{fmt::format("{} needs mutation {}, which {} disks hold", what,
                                           last.value, copies)};

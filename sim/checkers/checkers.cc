@@ -33,15 +33,19 @@ class AckedDurable : public Checker {
                   [&] { return Seen{"no durable partition holds sequence " + text(result)}; });
             return;
         }
-        const std::size_t held = copies(request.asked, request, result);
+        const bool is_durable =
+            is_on_majority(request.asked, request, result, DurableLogs::Read::ON) ||
+            is_on_majority(request.asked, request, result, DurableLogs::Read::FROM_START);
         MORTAR_SOMETIMES(needs_lost_disk(request, result),
                          "checker: a majority includes the disk of a lost machine");
-        judge(held >= majority(), PROMISE, [&] {
-            return Seen{"partition " + name_of(request.asked) + ": record " + text(result) +
-                            " is synced on " + std::to_string(held) + " of " +
-                            std::to_string(world_.durable.size()) + " disks, and needs " +
-                            std::to_string(majority()),
-                        about(request, result)};
+        judge(is_durable, PROMISE, [&] {
+            const BrokerSet voters = world_.present_voters();
+            const BrokerSet held = holders(request, result, DurableLogs::Read::FROM_START) & voters;
+            return Seen{
+                fmt::format("partition {}: record {} is synced on {} of {} disks, and needs {}",
+                            name_of(request.asked), text(result), held.count(), voters.count(),
+                            voters.count() / 2 + 1),
+                about(request, result)};
         });
     }
     void on_kafka_record_ok(const PubRequest& record, const wire::PubResult& result) override {
@@ -58,19 +62,12 @@ class AckedDurable : public Checker {
     static std::string text(const wire::PubResult& result) {
         return std::to_string(result.sequence.value);
     }
-    std::size_t majority() const { return world_.durable.size() / 2 + 1; }
     bool needs_lost_disk(const PubRequest& request, const wire::PubResult& result) {
         if (!world_.has_lost_disk) return false;
         for (std::size_t lost = 0; lost < world_.durable.size(); ++lost) {
             if (!world_.has_lost_disk(lost)) continue;
-            std::size_t others = 0;
-            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-                if (broker != lost &&
-                    is_of(request, logs_->find(broker, request.asked, result.sequence,
-                                               DurableLogs::Read::ON)))
-                    ++others;
-            }
-            return others < majority();
+            return !is_majority_of(holders(request, result, DurableLogs::Read::ON).reset(lost),
+                                   world_.present_voters());
         }
         return false;
     }
@@ -78,33 +75,32 @@ class AckedDurable : public Checker {
                      DurableLogs::Read read) {
         for (std::uint16_t p = 0; p < PARTITION_COUNT_MAX; ++p) {
             const PartitionKey key{request.asked.topic_id, PartitionIndex(p)};
-            if (count_copies(key, request, result, read) >= majority()) return true;
+            if (is_on_majority(key, request, result, read)) return true;
         }
         return false;
     }
-    // Up to a majority: what more of them hold it does not matter.
-    std::size_t copies(PartitionKey key, const PubRequest& request, const wire::PubResult& result) {
-        const std::size_t read_on = count_copies(key, request, result, DurableLogs::Read::ON);
-        if (read_on >= majority()) return read_on;
-        return count_copies(key, request, result, DurableLogs::Read::FROM_START);
+    BrokerSet holders(const PubRequest& request, const wire::PubResult& result,
+                      DurableLogs::Read read) {
+        BrokerSet found;
+        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker)
+            found[broker] = synced_.has_synced(broker, request.asked, result.sequence, read,
+                                               record_of(request));
+        return found;
     }
-    std::size_t count_copies(PartitionKey key, const PubRequest& request,
-                             const wire::PubResult& result, DurableLogs::Read read) {
-        const SyncedCopies::Accept is_it = [&request](const SeenRecord& record) {
-            return is_of(request, &record);
-        };
-        std::size_t count = 0;
-        for (std::size_t broker = 0; broker < world_.durable.size() && count < majority();
-             ++broker) {
-            if (synced_.is_on_disk(broker, key, result.sequence, read, is_it)) {
-                ++count;
-            } else if (read == DurableLogs::Read::FROM_START &&
-                       synced_.was_on_replaced_disk(broker, key, result.sequence, is_it)) {
-                MORTAR_SOMETIMES(true, "checker: a majority includes a disk that was replaced");
-                ++count;
-            }
-        }
-        return count;
+    bool is_on_majority(PartitionKey key, const PubRequest& request, const wire::PubResult& result,
+                        DurableLogs::Read read) {
+        const SyncedCopies::Accept is_it = record_of(request);
+        return world_.is_on_majority([&](std::size_t broker) {
+            const std::optional<LeaderEpoch> written_in =
+                synced_.find_synced(broker, key, result.sequence, read, is_it);
+            MORTAR_SOMETIMES(written_in && read == DurableLogs::Read::FROM_START &&
+                                 synced_.was_on_replaced_disk(broker, key, result.sequence, is_it),
+                             "checker: a majority includes a disk that was replaced");
+            return written_in;
+        });
+    }
+    static SyncedCopies::Accept record_of(const PubRequest& request) {
+        return [&request](const SeenRecord& record) { return is_of(request, &record); };
     }
     static bool is_of(const PubRequest& request, const SeenRecord* record) {
         return record != nullptr && record->digest == request.digest &&

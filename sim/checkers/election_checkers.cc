@@ -37,7 +37,8 @@ class LeaseBacked : public Checker {
         for (const ReplicaView& view : views) {
             if (!world_.clocks_keep_margin || !view.is_leader || view.lease_until <= view.now)
                 continue;
-            const Duration beyond = view.lease_until - backed_until(view.leader_epoch);
+            if (world_.voters_in(view.leader_epoch).count() == 1) continue;
+            const Duration beyond = view.lease_until - backed_until(view);
             judge(beyond <= Duration{}, "a lease ends before the promise of a follower does", [&] {
                 return Seen{fmt::format("the lease of broker{} in leader_epoch {} is {} us longer",
                                         view.broker + 1, view.leader_epoch.value, beyond.to_us())};
@@ -73,12 +74,14 @@ class LeaseBacked : public Checker {
         until = std::max(until, frame.now + LEASE * MILLION / (MILLION + frame.drift_ppm));
     }
     // As long as the promises of enough followers for a majority last.
-    MonoTime backed_until(LeaderEpoch leader_epoch) {
+    MonoTime backed_until(const ReplicaView& leader) {
+        const BrokerSet voters = world_.voters_in(leader.leader_epoch);
         std::vector<MonoTime> ends(world_.durable.size());
-        for (const auto& [follower, until] : promised_until_[leader_epoch])
-            ends[follower] = until;
+        for (const auto& [follower, until] : promised_until_[leader.leader_epoch]) {
+            if (voters[follower]) ends[follower] = until;
+        }
         std::ranges::sort(ends, std::greater<>());
-        return ends[ends.size() / 2 - 1];
+        return ends[voters.count() / 2 - 1];
     }
     void judge_vote(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         const Heard& heard = heard_[frame.from];
@@ -136,13 +139,15 @@ class ElectionSound : public Checker {
         for (const ReplicaView& view : views) {
             voters_[view.broker].life = view.life;
             if (!view.is_leader) continue;
-            judge(
-                elections_[{view.leader_epoch, view.broker}].followers.size() >= voters_.size() / 2,
-                "a leader takes office only when a majority is installed", [&] {
-                    return Seen{
-                        fmt::format("broker{} serves in leader_epoch {} with too few followers",
-                                    view.broker + 1, view.leader_epoch.value)};
-                });
+            Election& election = elections_[{view.leader_epoch, view.broker}];
+            election.has_served = true;
+            judge(is_majority_of(BrokerSet(election.followers).set(view.broker),
+                                 world_.voters_in(view.leader_epoch)),
+                  "a leader takes office only when a majority is installed", [&] {
+                      return Seen{
+                          fmt::format("broker{} serves in leader_epoch {} with too few followers",
+                                      view.broker + 1, view.leader_epoch.value)};
+                  });
         }
     }
     void on_disk_replaced(std::size_t broker) override {
@@ -163,31 +168,43 @@ class ElectionSound : public Checker {
         std::map<PartitionKey, Sequence> confirmed;     // since then
     };
     struct Election {
-        std::set<std::size_t> bound_voters;  // that are not blank, and still know of their votes
-        std::size_t vote_count = 0;          // the most of them at one moment
+        // Those that are not blank, and still know of their votes, with the epochs in which they are installed.
+        std::map<std::size_t, LeaderEpoch> bound_voters;
+        std::size_t vote_count = 0;  // the most of them at one moment
+        // The installed epochs of whose voters a majority was bound at one moment, without a later installation.
+        std::set<LeaderEpoch> bases;
         std::set<std::size_t> wiped_since;
-        std::set<std::size_t> followers;
+        BrokerSet followers;
+        bool has_served = false;
     };
 
     void on_prepare(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         may_cut(frame.from, leader_epoch);
-        if (read_state(world_.durable[frame.from]))
-            judge_once(frame.from, leader_epoch, frame.from);
+        if (const std::optional<SeenState> state = read_state(world_.durable[frame.from]))
+            judge_once(frame.from, state->installed_epoch, leader_epoch, frame.from);
     }
     void on_promise(const PeerFrameSent& frame, const peer::PromiseGiven& promise) {
         if (promise.is_blank) return;
-        judge_once(frame.from, promise.leader_epoch, frame.to);
+        judge_once(frame.from, promise.installed_epoch, promise.leader_epoch, frame.to);
         voters_[frame.from].promise = promise;
         for (const auto& [log, confirmed] : voters_[frame.from].confirmed)
             judge_told(frame.from, log, confirmed);
     }
-    void judge_once(std::size_t voter, LeaderEpoch leader_epoch, std::size_t candidate) {
-        const auto vote = voters_[voter].candidates.try_emplace(leader_epoch, candidate);
-        if (vote.second) {
-            Election& election = elections_[{leader_epoch, candidate}];
-            election.bound_voters.insert(voter);
-            election.vote_count = std::max(election.vote_count, election.bound_voters.size());
+    void count_vote(Election& election, std::size_t voter, LeaderEpoch installed_epoch) const {
+        election.bound_voters[voter] = installed_epoch;
+        election.vote_count = std::max(election.vote_count, election.bound_voters.size());
+        for (const auto& highest : election.bound_voters) {
+            BrokerSet votes;
+            for (const auto& [broker, installed] : election.bound_voters)
+                votes[broker] = installed <= highest.second;
+            if (is_majority_of(votes, world_.voters_in(highest.second)))
+                election.bases.insert(highest.second);
         }
+    }
+    void judge_once(std::size_t voter, LeaderEpoch installed_epoch, LeaderEpoch leader_epoch,
+                    std::size_t candidate) {
+        const auto vote = voters_[voter].candidates.try_emplace(leader_epoch, candidate);
+        if (vote.second) count_vote(elections_[{leader_epoch, candidate}], voter, installed_epoch);
         const std::size_t first = vote.first->second;
         judge(first == candidate, "a leader_epoch is promised to one candidate", [&] {
             return Seen{fmt::format("broker{} promises {} to broker{} and to broker{}", voter + 1,
@@ -199,18 +216,44 @@ class ElectionSound : public Checker {
         may_cut(frame.to, install.leader_epoch);
         if (!voters_[frame.from].led_in.try_emplace(install.leader_epoch, frame.life).second)
             return;
-        const std::size_t vote_count = elections_[{install.leader_epoch, frame.from}].vote_count;
+        Election& election = elections_[{install.leader_epoch, frame.from}];
+        if (world_.members) count_sole_vote(election, frame.from, install.leader_epoch);
         // Blank nodes found a cluster, when nobody holds anything.
-        judge(vote_count > voters_.size() / 2 || (install.base.empty() && !was_confirmed_),
+        judge(!election.bases.empty() || (install.base.empty() && !was_confirmed_),
               "a leader has the votes of a majority of brokers that are not blank", [&] {
                   return Seen{fmt::format("broker{} leads in leader_epoch {} with {} of them",
-                                          frame.from + 1, install.leader_epoch.value, vote_count)};
+                                          frame.from + 1, install.leader_epoch.value,
+                                          election.vote_count)};
+              });
+        if (world_.members && !election.bases.empty()) judge_voters(frame.from, election, install);
+    }
+    // A sole voter sends no PREPARE.
+    void count_sole_vote(Election& election, std::size_t leader, LeaderEpoch leader_epoch) const {
+        const auto& epochs = world_.members->epochs();
+        const auto last = std::find_if(
+            std::make_reverse_iterator(epochs.lower_bound(leader_epoch)), epochs.rend(),
+            [leader](const auto& each) { return each.second.installed[leader]; });
+        if (last != epochs.rend() && last->second.voters.count() == 1)
+            count_vote(election, leader, last->first);
+    }
+    void judge_voters(std::size_t leader, const Election& election, const peer::Install& install) {
+        const BrokerSet voters = world_.members->voters_of(install.membership);
+        const auto may_follow = [&](LeaderEpoch base) {
+            const auto earlier = elections_.find({base, leader});
+            return voters == world_.voters_in(base) ||
+                   (earlier != elections_.end() && earlier->second.has_served);
+        };
+        judge(std::ranges::any_of(election.bases, may_follow),
+              "only the leader that has served in the highest installed epoch changes its voters",
+              [&] {
+                  return Seen{fmt::format("broker{} does so in leader_epoch {}", leader + 1,
+                                          install.leader_epoch.value)};
               });
     }
     void on_installed(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         const std::size_t follower = frame.from;
         Election& election = elections_[{leader_epoch, frame.to}];
-        election.followers.insert(follower);
+        election.followers.set(follower);
         MORTAR_SOMETIMES(had_wiped_candidate(leader_epoch, frame.to),
                          "checker: an epoch had another candidate, whose disk was wiped");
         judge(!election.wiped_since.contains(follower),

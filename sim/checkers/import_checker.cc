@@ -68,20 +68,11 @@ void ImportChecker::on_acknowledged(PartitionKey key, std::uint64_t end) {
     Progress& progress = progress_.at(key.partition.value);
     if (end > progress.acknowledged_end && !is_deletion_sent_) {
         progress.acknowledged_end = end;
-        expect(is_on_majority(key, Sequence(end), DurableLogs::Read::ON) ||
-                   is_on_majority(key, Sequence(end), DurableLogs::Read::FROM_START),
+        expect(synced_.is_on_majority(key, Sequence(end)),
                "an import is confirmed only after a majority has synced it", key, end - 1);
     }
     expect(progress.acknowledged_end <= progress.promoted_end, PROMOTION_IS_FINAL, key,
            progress.promoted_end);
-}
-
-bool ImportChecker::is_on_majority(PartitionKey key, Sequence sequence, DurableLogs::Read read) {
-    std::size_t count = 0;
-    for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-        if (synced_.has_synced(broker, key, sequence, read)) ++count;
-    }
-    return count > world_.durable.size() / 2;
 }
 
 void ImportChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {

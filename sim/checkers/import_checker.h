@@ -45,7 +45,6 @@ class ImportChecker final : public Checker {
     bool is_watched(PartitionKey key) const { return world_.imported.contains(key.topic_id); }
     void allow_removal(std::span<const std::uint64_t> ends);
     void on_acknowledged(PartitionKey key, std::uint64_t end);
-    bool is_on_majority(PartitionKey key, Sequence sequence, DurableLogs::Read read);
     void judge_imported(PartitionKey key, std::uint64_t offset, std::uint64_t digest);
     void expect(bool holds, const char* promise, PartitionKey key, std::uint64_t offset);
 

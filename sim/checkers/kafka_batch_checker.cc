@@ -88,23 +88,19 @@ class KafkaBatchesWhole final : public KafkaChecker {
     }
 
     bool is_whole_on_majority(PartitionKey log, Sequence shown, DurableLogs::Read read) {
-        const auto may_hold = [&](std::size_t broker) {
+        return world_.is_on_majority([&](std::size_t broker) {
             std::set<Sequence> ends;  // a repaired replica can have had two records there
             const auto note_end = [&](const SeenRecord& record) {
                 const Place place = place_of(record).value_or(Place{});
                 ends.insert(shown.plus(place.count - place.index - 1));
                 return place.is_last();
             };
-            return synced_.has_synced(broker, log, shown, read, note_end) ||
-                   std::ranges::any_of(ends, [&](Sequence end) {
-                       return synced_.has_synced(broker, log, end, read);
-                   });
-        };
-        std::size_t copies = 0;
-        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-            if (may_hold(broker) && ++copies > world_.durable.size() / 2) return true;
-        }
-        return false;
+            std::optional<LeaderEpoch> written_in =
+                synced_.find_synced(broker, log, shown, read, note_end);
+            for (auto end = ends.begin(); !written_in && end != ends.end(); ++end)
+                written_in = synced_.find_synced(broker, log, *end, read);
+            return written_in;
+        });
     }
 
     const WorldView& world_;

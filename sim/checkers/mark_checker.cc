@@ -76,6 +76,8 @@ class MarksTold final : public DiskChecker {
     void judge_marked(Life& life, PartitionKey one, PartitionKey other) {
         const Result<Promise> state = state_in(life.broker->durable_image());
         if (!state.ok() || !state_in(life.broker->cached_image()).ok()) return;
+        // As on a single broker, no other replica can have what a sole voter has not synced.
+        if (state->membership && state->membership->voters().size() == 1) return;
         expect(names_log(state->marks, one) || names_log(state->marks, other), life,
                "a lost tail is marked durably before its file is replaced");
         life.inherited = state->marks;

@@ -156,7 +156,7 @@ std::optional<Seen> RemovalChecker::find_left(const Expectation* expected) const
             const Sequence trimmed = topic.log_trimmed_through(i);
             if (trimmed == Sequence(0)) continue;
             const Sequence end = end_on(*leading, topic, i);
-            for (const auto& holder : brokers_) {
+            for (BrokerNode* holder : present_brokers(brokers_)) {
                 if (!left && holder->is_ready())
                     left = find_on_disk(*holder, {topic_id, PartitionIndex(i)}, trimmed, end);
             }

@@ -45,15 +45,23 @@ bool SyncedCopies::has_synced(std::size_t broker, PartitionKey log, Sequence seq
            (read == Read::FROM_START && was_on_replaced_disk(broker, log, sequence, accept));
 }
 
-bool SyncedCopies::is_on_majority(PartitionKey log, Sequence sequence) {
-    for (const Read read : {Read::ON, Read::FROM_START}) {
-        std::size_t copies = 0;
-        for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
-            if (has_synced(broker, log, sequence, read)) ++copies;
-        }
-        if (copies > world_.durable.size() / 2) return true;
-    }
-    return false;
+std::optional<LeaderEpoch> SyncedCopies::find_synced(std::size_t broker, PartitionKey log,
+                                                     Sequence sequence, Read read,
+                                                     const Accept& accept) {
+    LeaderEpoch written_in;
+    const auto note_epoch = [&accept, &written_in](const SeenRecord& record) {
+        if (!accept(record)) return false;
+        written_in = LeaderEpoch(record.leader_epoch);
+        return true;
+    };
+    if (!has_synced(broker, log, sequence, read, note_epoch)) return std::nullopt;
+    return written_in;
+}
+
+bool SyncedCopies::is_on_majority(PartitionKey log, Sequence sequence, Read read,
+                                  const Accept& accept) {
+    return world_.is_on_majority(
+        [&](std::size_t broker) { return find_synced(broker, log, sequence, read, accept); });
 }
 
 bool is_mutation_on_disk(const WorldView& world, std::size_t broker, MutationId mutation) {

@@ -24,7 +24,15 @@ class SyncedCopies {
     // On either of the two.
     bool has_synced(std::size_t broker, PartitionKey log, Sequence sequence, Read read,
                     const Accept& accept = any_record);
-    bool is_on_majority(PartitionKey log, Sequence sequence);
+    // The same, with the epoch in which the record was written. That is 0 if the record has been removed.
+    std::optional<LeaderEpoch> find_synced(std::size_t broker, PartitionKey log, Sequence sequence,
+                                           Read read, const Accept& accept = any_record);
+    bool is_on_majority(PartitionKey log, Sequence sequence, Read read,
+                        const Accept& accept = any_record);
+    bool is_on_majority(PartitionKey log, Sequence sequence) {
+        return is_on_majority(log, sequence, Read::ON) ||
+               is_on_majority(log, sequence, Read::FROM_START);
+    }
 
   private:
     const WorldView& world_;

@@ -56,19 +56,21 @@ class CommitsDurable final : public KafkaChecker {
 
     std::optional<std::int64_t> find_synced_marker(std::int64_t producer_id, PartitionKey log,
                                                    std::int64_t offset, DurableLogs::Read read) {
-        const auto count_copies = [&](const SyncedCopies::Accept& accept) {
-            const Sequence sequence(static_cast<std::uint64_t>(offset) + 1);
-            std::size_t count = 0;
-            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker)
-                count += synced_.has_synced(broker, log, sequence, read, accept) ? 1u : 0u;
-            return count;
+        const auto sequence = [&offset] {
+            return Sequence(static_cast<std::uint64_t>(offset) + 1);
+        };
+        const auto is_anywhere = [&] {
+            for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
+                if (synced_.has_synced(broker, log, sequence(), read)) return true;
+            }
+            return false;
         };
         const auto is_marker = [producer_id](const SeenRecord& record) {
             return record.marker == SeenMarker::COMMIT &&
                    std::cmp_equal(record.producer_id, producer_id);
         };
-        for (; count_copies(is_marker) <= world_.durable.size() / 2; ++offset) {
-            if (count_copies(SyncedCopies::any_record) == 0) return std::nullopt;
+        for (; !synced_.is_on_majority(log, sequence(), read, is_marker); ++offset) {
+            if (!is_anywhere()) return std::nullopt;
         }
         return offset;
     }

@@ -121,7 +121,7 @@ std::vector<BrokerNode*> DrillCluster::others_of(const BrokerNode& broker) const
     std::vector<BrokerNode*> others;
     for (std::size_t step = 1; step < brokers_.size(); ++step) {
         BrokerNode* other = brokers_[(broker.index() + step) % brokers_.size()].get();
-        if (other != lost_) others.push_back(other);
+        if (other != lost_ && !other->is_retired) others.push_back(other);
     }
     return others;
 }
@@ -145,7 +145,7 @@ Result<BrokerNode*> DrillCluster::await_healthy() {
         return std::ranges::all_of(
                    status.followers,
                    [](const FollowerStatus& each) { return each.lag_records == 0; }) &&
-               std::ranges::all_of(brokers_, &BrokerNode::is_healthy);
+               std::ranges::all_of(present_brokers(brokers_), &BrokerNode::is_healthy);
     }));
     return await_leader({});
 }

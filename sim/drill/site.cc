@@ -30,7 +30,7 @@ Site::Site(const DrillScene& scene)
         scene.cluster.world().wall_start_unix_ms() +
         static_cast<std::uint64_t>(scene.cluster.world().now().ns / 1'000'000));
     world_.set_log_sink(scene.cluster.world().log_sink());
-    const auto count = static_cast<std::size_t>(scene.params["nodes"]);
+    const std::size_t count = broker_count_of(scene.params);
     for (std::size_t i = 0; i < count; ++i) {
         SimNode& node = world_.add_node(broker_name(i, count));
         node.disk().set_speed(disk_speed(scene.params, speeds));
@@ -44,6 +44,7 @@ Site::Site(const DrillScene& scene)
     for (const auto& broker : brokers_) {
         power_off(*broker);
         broker->on_wiped();
+        broker->is_retired = broker->index() >= scene.params["nodes"];
     }
     watch_ = std::make_unique<SiteWatch>(world_, brokers_);
     DrillCluster::Control control;
@@ -123,7 +124,7 @@ Result<void> Site::restore(BrokerNode& broker, ByteSpan archive,
 }
 
 Result<void> Site::restart_all() {
-    for (const auto& broker : brokers_)
+    for (BrokerNode* broker : present_brokers(brokers_))
         cluster_->restart(*broker);
     MORTAR_TRY(cluster_->await_healthy());
     return {};

@@ -14,7 +14,7 @@ class SiteWatch;
 
 class Site {
   public:
-    // The brokers are down, and their disks empty.
+    // The brokers are down, and their disks empty. The spare ones are retired.
     explicit Site(const DrillScene& scene);
     ~Site();
     Site(const Site&) = delete;

@@ -7,13 +7,15 @@
 
 #include "sim/base/checker_names.h"
 #include "sim/checkers/checkers.h"
+#include "sim/checkers/member_checker.h"
 #include "sim/checkers/transaction_checkers.h"
 
 namespace mortar::sim {
 namespace {
 
 constexpr int VALID_FRAMES_CHECKER = 14;
-constexpr std::array CHECKERS_OF_MESSAGES = {1, 3, 6, 7, 8, 10, 12, 14, 18, 20, 21, 22, 25, 31, 93};
+constexpr std::array CHECKERS_OF_MESSAGES = {1,  3,  6,  7,  8,  10, 12, 14,
+                                             18, 20, 21, 22, 25, 31, 93, 130};
 
 }  // namespace
 
@@ -26,6 +28,11 @@ SiteWatch::SiteWatch(SimWorld& world, const DrillCluster::Brokers& brokers)
     };
     view_.applied = [this](std::size_t broker) { return brokers_[broker]->applied(); };
     checkers_ = make_checkers(view_, violations_);
+    if (const std::size_t founder_count = present_brokers(brokers).size();
+        founder_count < brokers.size()) {
+        view_.members = std::make_shared<VoterHistory>(view_.durable, founder_count);
+        checkers_.push_back(std::make_unique<MemberChecker>(violations_, view_));
+    }
     checkers_.push_back(make_fencing_checker(view_, violations_));
     checkers_.push_back(make_vote_checker(view_, violations_));
     std::ranges::move(make_replica_checkers(view_, violations_), std::back_inserter(checkers_));

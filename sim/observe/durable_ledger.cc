@@ -73,10 +73,11 @@ void DurableLedger::on_term_started() {
 bool DurableLedger::is_on_majority(std::uint64_t leader_epoch, const model::LedgerEntry& entry) {
     const Key key{leader_epoch, entry};
     for (const Read read : {Read::NOTHING, Read::ON, Read::FROM_START}) {
-        std::size_t copies = 0;
-        for (std::size_t broker = 0; broker < disks_.size(); ++broker) {
-            if (holds(broker, key, read) && ++copies > disks_.size() / 2) return true;
-        }
+        const auto find = [&](std::size_t broker) {
+            return holds(broker, key, read) ? std::optional(LeaderEpoch(leader_epoch))
+                                            : std::nullopt;
+        };
+        if (world_.is_on_majority(find)) return true;
     }
     return false;
 }

@@ -15,10 +15,11 @@ std::optional<SeenRecord> LogHistory::find(PartitionKey log, std::uint64_t seque
 }
 
 const SeenRecord* LogHistory::find_on_majority(PartitionKey log, Sequence sequence) {
-    std::map<std::uint32_t, std::size_t> copies;  // by leader epoch
+    std::map<std::uint32_t, BrokerSet> holders;  // by leader epoch
     for (std::size_t broker = 0; broker < world_.durable.size(); ++broker) {
         const SeenRecord* record = logs_->find(broker, log, sequence, DurableLogs::Read::ON);
-        if (record != nullptr && ++copies[record->leader_epoch] > world_.durable.size() / 2)
+        if (record != nullptr && world_.is_majority(holders[record->leader_epoch].set(broker),
+                                                    LeaderEpoch(record->leader_epoch)))
             return record;
     }
     return nullptr;

@@ -153,9 +153,10 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
     const ReplicaView view = broker.replica_view();
     if (!view.is_leader) return {};
     std::vector<const Records*> others;
-    std::size_t needed_count = brokers_.size() / 2 + 1;
+    const BrokerSet voters = world_.voters_in(view.leader_epoch);
+    std::size_t needed_count = voters.count() / 2 + 1;
     for (const auto& other : brokers_) {
-        if (other.get() == &broker) continue;
+        if (other.get() == &broker || !voters[other->index()]) continue;
         if (!is_rotten(*other, key)) {
             others.push_back(&durable_copy(*other, key).log.records());
         } else if (needed_count > 1) {
@@ -181,14 +182,14 @@ std::vector<SeenRecord> LogViews::what_others_hold(const BrokerNode& broker, Par
 }
 
 bool LogViews::are_level() const {
-    for (const auto& broker : brokers_) {
+    for (BrokerNode* broker : present_brokers(brokers_)) {
         if (!broker->serving) return false;
     }
     for (const auto& [key, last] : last_sequences_) {
         // What was shown of a leader's rotten copy ends at the damage: the whole ones say how much it must have again.
         std::optional<Sequence> whole;
         std::optional<Sequence> rotten;
-        for (const auto& broker : brokers_) {
+        for (BrokerNode* broker : present_brokers(brokers_)) {
             const Sequence through = durable_through(*broker, key);
             if (through < last) return false;
             std::optional<Sequence>& least = is_rotten(*broker, key) ? rotten : whole;
@@ -201,7 +202,7 @@ bool LogViews::are_level() const {
 
 std::string LogViews::describe() const {
     std::string text;
-    for (const auto& broker : brokers_) {
+    for (BrokerNode* broker : present_brokers(brokers_)) {
         text += broker->name() + (broker->serving ? ":" : " (does not serve):");
         for (const auto& [key, last] : last_sequences_) {
             text += fmt::format(" {}/{} {} of {}", key.topic_id.value, key.partition.value,
@@ -215,7 +216,7 @@ std::string LogViews::describe() const {
 void LogViews::compare() {
     for (const auto& [key, last] : last_sequences_) {
         std::vector<ReplicaLog> logs;
-        for (const auto& broker : brokers_)
+        for (BrokerNode* broker : present_brokers(brokers_))
             logs.push_back({broker->index(), &durable_copy(*broker, key).log.records()});
         for (auto& checker : checkers_)
             checker->on_replica_logs(key, last, logs);

@@ -24,6 +24,23 @@ std::optional<std::string> obstacle_to_voting(const Image& image) {
 
 }  // namespace
 
+bool DamageBudget::is_used_by_another(const SimNode& node) const {
+    if (state_.changes_members() && state_.params["small_clusters"] != 0) return true;
+    return damaged_ != nullptr && &damaged_->node() != &node;
+}
+
+bool DamageBudget::is_blank_voter(BrokerNode& broker) const {
+    return state_.view.present_voters()[broker.index()] && !read_state(broker.durable_image());
+}
+
+std::vector<BrokerNode*> DamageBudget::members() const {
+    std::vector<BrokerNode*> found = present_brokers(state_.brokers);
+    if (!state_.changes_members()) return found;
+    const BrokerSet members = state_.view.members->present().members();
+    std::erase_if(found, [members](const BrokerNode* each) { return !members[each->index()]; });
+    return found;
+}
+
 void DamageBudget::use(BrokerNode& broker) {
     MORTAR_SOMETIMES(last_damaged_ != nullptr && last_damaged_ != &broker,
                      "run: a second broker is damaged");
@@ -31,20 +48,22 @@ void DamageBudget::use(BrokerNode& broker) {
 }
 
 void DamageBudget::on_rot(BrokerNode& broker) {
+    if (broker.is_removed) return;
     use(broker);
     rotted_in_life_ = broker.node().life();
 }
 
 void DamageBudget::on_disk_lost(BrokerNode& broker) {
+    if (broker.is_removed) return;
     use(broker);
     rotted_in_life_.reset();
 }
 
 void DamageBudget::look() {
-    if (!state_.is_cluster() || !std::ranges::all_of(state_.brokers, &BrokerNode::is_healthy))
-        return;
+    if (damaged_ != nullptr && damaged_->is_removed) damaged_ = nullptr;
+    if (!state_.is_cluster() || !std::ranges::all_of(members(), &BrokerNode::is_healthy)) return;
     check_no_marks();
-    if (damaged_ == nullptr || !has_read_corruption()) return;
+    if (std::ranges::count(members(), damaged_) == 0 || !has_read_corruption()) return;
     state_.tell("the fault budget is whole again");
     std::erase_if(state_.view.rotten,
                   [this](const auto& copy) { return copy.first == damaged_->index(); });
@@ -57,7 +76,7 @@ void DamageBudget::look() {
 }
 
 void DamageBudget::check_no_marks() {
-    for (const auto& broker : state_.brokers) {
+    for (BrokerNode* broker : members()) {
         if (broker->is_on_old_image) continue;  // it has yet to hear from its peers
         ++state_.report.checks[HEALTH_CHECKER];
         const std::optional<std::string> obstacle = obstacle_to_voting(broker->durable_image());
@@ -88,8 +107,8 @@ bool DamageBudget::has_read_corruption() const {
             return has_gap ? 0 : records.size();
         };
         const std::size_t held = held_by(*damaged_);
-        return std::ranges::any_of(state_.brokers, [&](const auto& other) {
-            return other.get() != damaged_ && held_by(*other) <= held;
+        return std::ranges::any_of(members(), [&](BrokerNode* other) {
+            return other != damaged_ && held_by(*other) <= held;
         });
     });
 }

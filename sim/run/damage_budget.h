@@ -1,5 +1,6 @@
 // DamageBudget: which broker may lose or alter what it has synced. It is one at a time. Once all brokers report healthy, and the
 // damaged one has had the occasion to read what was corrupted, any of them may be next.
+// Only the members count. Damage to a removed broker uses none of the budget, and a cluster that may shrink below three voters has no budget.
 // It also holds the brokers to that report: while all are healthy, no disk may have a mark that would block an election.
 #pragma once
 
@@ -16,14 +17,15 @@ class DamageBudget {
 
     // Null while the budget is whole.
     BrokerNode* damaged() const { return damaged_; }
-    bool is_used_by_another(const SimNode& node) const {
-        return damaged_ != nullptr && &damaged_->node() != &node;
-    }
+    bool is_used_by_another(const SimNode& node) const;
+    // A broker that is not a voter is needed for no election.
+    bool is_blank_voter(BrokerNode& broker) const;
     void on_rot(BrokerNode& broker);
     void on_disk_lost(BrokerNode& broker);
     void look();
 
   private:
+    std::vector<BrokerNode*> members() const;
     void use(BrokerNode& broker);
     void check_no_marks();
     bool has_read_corruption() const;

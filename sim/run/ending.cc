@@ -34,6 +34,10 @@ void Ending::heal_and_drain() {
     MORTAR_SOMETIMES(serving() && leaders_.seen_leader()->restart_asked,
                      "drain: the leader is restarting when the faults end");
     judge_service();
+    if (is_changing_members_()) {
+        state_.run_while(is_changing_members_, NEVER);
+        judge_service();
+    }
     if (state_.violations.any()) return;
     const MonoTime limit =
         state_.world.now() + DRAIN_WITHIN + ProgressWorkload::extra_time(state_.params);
@@ -157,7 +161,7 @@ void Ending::stop_gracefully() {
             checker->on_end(drained_ends_, clients_.groups());
         const std::uint64_t restarts = state_.report.broker_restarts;
         const auto went_down = [&] { return state_.report.broker_restarts != restarts; };
-        for (const auto& broker : state_.brokers) {
+        for (BrokerNode* broker : present_brokers(state_.brokers)) {
             state_.tell(broker->name() + " is asked to stop");
             broker->stop();
         }
@@ -166,7 +170,7 @@ void Ending::stop_gracefully() {
         if (state_.violations.any()) continue;
         if (went_down()) {
             // The others come back as well: those that have stopped, and those that are about to.
-            for (const auto& broker : state_.brokers) {
+            for (BrokerNode* broker : present_brokers(state_.brokers)) {
                 if (!broker->node().alive()) continue;
                 broker->restart_asked = true;
                 if (broker->stopped.has_value()) supervisor_.start_again(*broker, milliseconds(5));
@@ -178,22 +182,23 @@ void Ending::stop_gracefully() {
 }
 
 bool Ending::all_stopped() const {
-    return std::all_of(state_.brokers.begin(), state_.brokers.end(),
-                       [](const auto& broker) { return broker->stopped.has_value(); });
+    return std::all_of(state_.brokers.begin(), state_.brokers.end(), [](const auto& broker) {
+        return broker->is_retired || broker->stopped.has_value();
+    });
 }
 
 bool Ending::all_serve() const {
     return std::all_of(state_.brokers.begin(), state_.brokers.end(),
-                       [](const auto& broker) { return broker->serving; });
+                       [](const auto& broker) { return broker->is_retired || broker->serving; });
 }
 
 void Ending::look_for_the_last_time() {
-    for (const auto& broker : state_.brokers) {
+    for (BrokerNode* broker : present_brokers(state_.brokers)) {
         leaders_.logs().show(*broker, broker->durable_image());
         broker->serving = false;
     }
     state_.world.run_for(seconds(1));
-    for (const auto& broker : state_.brokers) {
+    for (BrokerNode* broker : present_brokers(state_.brokers)) {
         SimNode& node = broker->node();
         const std::size_t sockets = state_.world.network().open_handles(node);
         judge_bound(node.scheduler().fiber_count() == 0, "fibers " + broker->fiber_names());
@@ -206,7 +211,7 @@ void Ending::look_for_the_last_time() {
 
 std::string Ending::all_fiber_names() const {
     std::string text;
-    for (const auto& broker : state_.brokers)
+    for (BrokerNode* broker : present_brokers(state_.brokers))
         text += broker->fiber_names();
     return text;
 }

@@ -13,12 +13,14 @@ class Ending {
   public:
     // look: shows the checkers the present state. drill: runs the run's drill; false if it has none.
     Ending(RunState& state, LeaderWatch& leaders, Supervisor& supervisor, Clients& clients,
-           std::function<void()> look, std::function<bool()> drill)
+           std::function<void()> look, std::function<bool()> is_changing_members,
+           std::function<bool()> drill)
         : state_(state),
           leaders_(leaders),
           supervisor_(supervisor),
           clients_(clients),
           look_(std::move(look)),
+          is_changing_members_(std::move(is_changing_members)),
           drill_(std::move(drill)) {}
 
     void run();
@@ -57,6 +59,7 @@ class Ending {
     Supervisor& supervisor_;
     Clients& clients_;
     std::function<void()> look_;
+    std::function<bool()> is_changing_members_;
     std::function<bool()> drill_;
     std::map<PartitionKey, Sequence> drained_ends_;  // when every group had settled everything
 };

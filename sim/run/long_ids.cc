@@ -84,8 +84,9 @@ Result<void> restore_from(Fiber& fiber, BrokerNode& broker, const BackupManifest
 void restore_cluster_with_long_ids(RunState& state) {
     const BackupManifest manifest{1, state.world.wall_start_unix_ms(), ARCHIVE_EPOCH,
                                   archived_catalog(state.params)};
-    std::size_t left = state.brokers.size();
-    for (const auto& broker : state.brokers) {
+    const std::size_t founder_count = state.params["nodes"];
+    std::size_t left = founder_count;
+    for (const auto& broker : std::span(state.brokers).first(founder_count)) {
         broker->node().scheduler().spawn("operator", [&, &own = *broker](Fiber& fiber) {
             const Result<void> restored = restore_from(fiber, own, manifest);
             MORTAR_ASSERT(restored.ok());

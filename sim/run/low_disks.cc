@@ -13,7 +13,7 @@ void schedule_low_disks(SimWorld& world, const Params& params, MonoTime faults_e
     if (length == Duration{} || slack < length) return;
     const MonoTime begin =
         world.now() + milliseconds(world.stream("run", "low_disks").between(0, slack.to_ms()));
-    const auto count = static_cast<std::size_t>(params["nodes"]);
+    const std::size_t count = broker_count_of(params);
     for (std::size_t i = 0; i < count; ++i) {
         SimDisk& disk = world.find_node(broker_name(i, count))->disk();
         world.at(begin, [&disk] { disk.faults().capacity_bytes = disk.used_bytes() + FREE_BYTES; });

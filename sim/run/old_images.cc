@@ -16,6 +16,8 @@ Result<StampFile> durable_stamps(BrokerNode& broker) {
 }  // namespace
 
 bool OldImages::copy_or_roll_back(BrokerNode& broker) {
+    // No member tells a removed broker of its stamps.
+    if (broker.is_removed) return false;
     // In the other runs a node may go back to a release without stamps.
     if (!format_plan(state_.params).has_format_2_throughout() || rotted_.contains(broker.index()))
         return false;
@@ -43,7 +45,7 @@ void OldImages::take_copy(BrokerNode& broker) {
 bool OldImages::is_known_to_be_old(const Copy& copy) const {
     const NodeId node_id(static_cast<std::uint16_t>(copy.broker + 1));
     return std::ranges::all_of(state_.brokers, [&](const auto& peer) {
-        if (peer->index() == copy.broker) return true;
+        if (peer->index() == copy.broker || peer->is_retired) return true;
         const Result<StampFile> stamps = durable_stamps(*peer);
         return stamps.ok() && stamps->peers.contains(node_id) &&
                copy.stamp.is_before(stamps->peers.at(node_id));

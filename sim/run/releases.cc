@@ -18,7 +18,7 @@ Releases::Versions Releases::older_versions() const {
 
 void Releases::install(BrokerNode& broker, std::uint64_t asked) {
     const auto [oldest, older_count] = older_versions();
-    // The older protocols take turns. No older release runs in a cluster of five.
+    // The older protocols take turns. No older release runs in a cluster of five, or in one that changes.
     broker.peer_version = asked == 1 && older_count > 0 && state_.brokers.size() <= 3
                               ? static_cast<std::uint16_t>(oldest + ++rollback_count_ % older_count)
                               : peer::PEER_VERSION_MAX;

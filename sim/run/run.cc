@@ -30,6 +30,7 @@
 #include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
 #include "sim/state/fault_plan.h"
+#include "sim/workload/member_operator.h"
 #include "sim/workload/operator_workload.h"
 
 namespace mortar::sim {
@@ -129,6 +130,10 @@ class Run {
             operator_.emplace(state_.world, state_.params, state_.faults_end,
                               [this] { releases_.upgrade_all(); });
         }
+        if (state_.changes_members()) {
+            member_operator_.emplace(state_, std::bind_front(&Run::destroy_disk, this));
+            member_operator_->start(run_control().on_death);
+        }
         plan_the_faults();
         state_.run_while([this] { return state_.world.now() < state_.faults_end; },
                          state_.faults_end);
@@ -138,7 +143,8 @@ class Run {
             return run_drill(state_, faults_, budget_, [this](SimNode& node) { on_down(node); });
         };
         Ending(
-            state_, leaders_, supervisor_, *clients_, [this] { look(); }, drill)
+            state_, leaders_, supervisor_, *clients_, [this] { look(); },
+            [this] { return member_operator_ && !member_operator_->is_done(); }, drill)
             .run();
         clients_->on_run_ended();
         return verdict();
@@ -213,7 +219,7 @@ class Run {
             old_images_.after_wipe(*state_.broker_of(node));
         };
         control.is_blank = [this](SimNode& node) {
-            return !read_state(state_.broker_of(node)->durable_image());
+            return budget_.is_blank_voter(*state_.broker_of(node));
         };
         control.is_another_damaged = [this](const SimNode& node) {
             return budget_.is_used_by_another(node);
@@ -229,6 +235,15 @@ class Run {
         for (const auto& broker : state_.brokers)
             control.brokers.push_back(&broker->node());
         return control;
+    }
+
+    // Unlike a disk that a fault has taken, this one counts for no majority.
+    void destroy_disk(BrokerNode& broker) {
+        state_.tell("the disk of " + broker.name() + " is destroyed");
+        broker.on_wiped();
+        corruptions_.before_wipe(broker);
+        state_.view.replaced.erase(broker.index());
+        broker.node().disk().wipe();
     }
 
     void on_rot(BrokerNode& broker, const std::string& path) {
@@ -364,6 +379,7 @@ class Run {
         if (done.op == DiskOp::WRITE) state_.trims.on_written(broker, done.path);
         if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
             faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
+        if (is_sync && done.path == "replica" && state_.view.members) state_.view.members->look();
         if (done.op == DiskOp::SYNC_FOLDER) OldImages::on_folder_synced(broker, done.path);
         if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
         const auto key = log_of_folder(done.path);
@@ -408,7 +424,7 @@ class Run {
         state_.tell(node.name() + " up");
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_up(node);
-        supervisor_.start(*broker);
+        if (!broker->is_retired) supervisor_.start(*broker);
     }
 
     // --- views
@@ -483,6 +499,7 @@ class Run {
     CorruptionWatch corruptions_{state_};
     std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
+    std::optional<MemberOperator> member_operator_;
     bool had_respite_ = false;
 };
 

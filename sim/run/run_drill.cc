@@ -61,6 +61,14 @@ class Outages {
     std::uint64_t expected_restarts_ = 0;
 };
 
+// For the new cluster of a script.
+Params with_fixed_members(const Params& of_run, std::uint64_t node_count) {
+    std::map<std::string, std::uint64_t> pins = of_run.all();
+    pins["nodes"] = node_count;
+    pins["spare_nodes"] = 0;
+    return {0, pins};
+}
+
 // The code of an unmet expectation is always TIMED_OUT, which would mislead.
 std::string describe_failure(const Error& error) {
     return error.detail.starts_with("expected: ") ? error.detail : error.to_string();
@@ -77,11 +85,11 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                    ? state.params[name]
                    : 0;
     };
-    // These scripts are written for three brokers.
+    // These scripts are written for three brokers. All but the drills have a cluster of their own.
     const auto wanted_of_three = [&](const std::string& name) -> std::uint64_t {
-        return state.brokers.size() == 3 ? wanted(name) : 0;
+        return state.params["nodes"] == 3 || !options.pins.contains("nodes") ? wanted(name) : 0;
     };
-    const auto drill = static_cast<Drill>(wanted_of_three("drill"));
+    const auto drill = static_cast<Drill>(state.brokers.size() == 3 ? wanted("drill") : 0);
     const std::uint64_t availability = wanted("availability");
     const std::uint64_t test = wanted_of_three("acceptance");
     const std::uint64_t saturation = wanted_of_three("saturation");
@@ -109,12 +117,14 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     state.report.checks[checker_of(drill)] += cluster.check_count();
     if (!done.ok() && !state.violations.any())
         state.violations.report(checker_of(drill), "a drill goes as promised", done.error().detail);
-    const auto run_scripted = [&](const char* kind, std::uint64_t number, const auto& run,
+    const auto run_scripted = [&](const std::string& kind, std::uint64_t number, const auto& run,
                                   int checker = ACCEPTANCE_CHECKER,
                                   const char* promise = "a feature works as documented") {
         if (number == 0 || state.violations.any()) return;
-        const Result<std::uint64_t> checks =
-            run(number, {cluster, state.params, state.stacks, nullptr});
+        const bool is_of_any_size = kind == "availability" || kind == "regression";
+        const Params params =
+            with_fixed_members(state.params, is_of_any_size ? state.params["nodes"] : 3);
+        const Result<std::uint64_t> checks = run(number, {cluster, params, state.stacks, nullptr});
         state.report.checks[checker] += checks.ok() ? *checks : 1;
         if (!checks.ok())
             state.violations.report(

@@ -45,7 +45,7 @@ Result<void> check_targets(const std::string& name, const RunOptions& options) {
     static constexpr std::string_view CLIENTS[] = {"producer", "consumer", "churn", "hostile",
                                                    "intruder"};
     if (options.script.empty()) return {};
-    const auto count = static_cast<std::size_t>(Params(options.seed, options.pins)["nodes"]);
+    const std::size_t count = broker_count_of(Params(options.seed, options.effective_pins()));
     for (const Fault& fault : options.script) {
         const std::string kind =
             fault.node.substr(0, fault.node.find_last_not_of("0123456789") + 1);

@@ -38,6 +38,7 @@ const std::vector<Choice>& choices(const RunOptions& options) {
     if (options.scenario != nullptr) return OF_HANDLER;
     static const std::vector<Choice> CHOICES = {
         {"nodes", {1}},
+        {"spare_nodes", {0}},
         {"topics", {1, 2}},
         {"partitions", {1, 2}},
         {"producers", {1, 2}},
@@ -170,6 +171,12 @@ void settle_schedule(std::vector<Fault>& faults, MonoTime end) {
     faults = std::move(settled);
 }
 
+void drop_spare_brokers(std::vector<Fault>& faults, std::uint64_t node_count) {
+    std::erase_if(faults, [last = "broker" + std::to_string(node_count)](const Fault& fault) {
+        return fault.node.starts_with("broker") && fault.node > last;
+    });
+}
+
 }  // namespace
 
 RunOptions take_apart(const RunOptions& options, const std::vector<Fault>& schedule) {
@@ -219,6 +226,7 @@ RunOptions Shrinker::propose(const RunOptions& taken_apart, MonoTime failed_at,
     if (rng_.one_in(8)) next.script.push_back(draw_plain_fault(failed_at, pin_of(next, "nodes")));
     if (rng_.one_in(3)) change_duration(next, failed_at);
     if (pin_of(next, "nodes") == 1 && was_nodes != 1) leave_one_broker(next.script);
+    if (pin_of(next, "spare_nodes") == 0) drop_spare_brokers(next.script, pin_of(next, "nodes"));
     settle_schedule(next.script, faults_end(next));
     const bool is_same = next.pins == taken_apart.pins && next.script == taken_apart.script;
     if (is_same || rng_.one_in(2)) next.seed = rng_.below(SEEDS);

@@ -28,7 +28,7 @@ constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
 // The rarest of EVENTS_UNDER_FAULTS is in about one seed of twelve, so 200 seeds do not fall below this by chance.
 constexpr double UNDER_FAULTS_PERCENT_MIN = 2;
 // A single broker gives these nothing to judge.
-constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 79, 85};
+constexpr int NEVER_ON_ONE_NODE[] = {7, 9, 21, 22, 25, 40, 43, 60, 61, 62, 63, 76, 77, 79, 85, 130};
 // These judge scripts that are written for three brokers.
 constexpr int NEVER_ON_FIVE_NODES[] = {61, 62, 63, 76, 85};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
@@ -47,6 +47,14 @@ bool draws_nodes(const RunOptions& run) {
 bool has_five_nodes(const RunOptions& run) {
     const auto pin = run.pins.find("nodes");
     return pin != run.pins.end() && pin->second == 5;
+}
+
+bool draws_member_changes(const RunOptions& run) {
+    return run.nemesis == "swarm" && !run.pins.contains("nodes") &&
+           !run.pins.contains("spare_nodes");
+}
+bool is_out_of_reach(const RunOptions& run, std::string_view event) {
+    return event.starts_with("members: ") && !draws_member_changes(run);
 }
 
 // The order that handlers see is checked only with the current client.
@@ -193,6 +201,7 @@ std::vector<std::string> Tally::too_gentle() const {
     for (const int checker : expected_checkers(run_, seed_count(), has_clusters())) {
         const bool is_off =
             (checker == 16 && !checks_determinism_) ||
+            (checker == 130 && !draws_member_changes(run_)) ||
             (checker == 26 && has_only_released_clients(run_)) ||
             (has_five_nodes(run_) && std::ranges::count(NEVER_ON_FIVE_NODES, checker) > 0);
         const auto judged = checks_.find(checker);
@@ -208,7 +217,7 @@ std::vector<std::string> Tally::too_gentle() const {
     for (const std::string_view event : EVENTS_UNDER_FAULTS) {
         const auto seen = rare_.find(name_under_faults(event));
         const double share = seen == rare_.end() ? 0 : percent(seen->second);
-        if (share < UNDER_FAULTS_PERCENT_MIN)
+        if (share < UNDER_FAULTS_PERCENT_MIN && !is_out_of_reach(run_, event))
             reasons.push_back(
                 fmt::format("{:.1f} % of the seeds reach '{}' under random faults", share, event));
     }
@@ -217,7 +226,8 @@ std::vector<std::string> Tally::too_gentle() const {
 
 // Of a wide sweep's seeds only some have one broker: too few to expect what these show.
 bool Tally::expects(const RareEvent& event) const {
-    if (run_.scenario != nullptr || has_five_nodes(run_)) return false;
+    if (run_.scenario != nullptr || has_five_nodes(run_) || is_out_of_reach(run_, event.name))
+        return false;
     if (event.name == std::string_view(MIXED_CLUSTER)) {
         const std::vector<std::string> families = expected_families();
         return has_clusters() &&

@@ -67,7 +67,7 @@ Duration faults_last(const Params& params) {
 
 FaultPlan plan_run(const RunOptions& options, const Params& params,
                    std::vector<std::string> clients) {
-    const auto broker_count = static_cast<std::size_t>(params["nodes"]);
+    const std::size_t broker_count = broker_count_of(params);
     const Result<std::vector<const Nemesis*>> families =
         parse_families(options.nemesis, options.seed, broker_count);
     MORTAR_ASSERT(families.ok());

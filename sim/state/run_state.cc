@@ -24,18 +24,21 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     : options(run_options),
       stacks(stack_pool),
       params(options.seed, options.effective_pins()),
-      steps_max(options.steps_max != 0 ? options.steps_max : STEPS_MAX * params["nodes"]),
+      steps_max(options.steps_max != 0 ? options.steps_max : STEPS_MAX * broker_count_of(params)),
       world(options.seed, stacks),
       faults_end(MonoTime{} + SETUP + faults_last(params)),
       violations([this] { return world.now(); }),
-      rare_watch(params["nodes"], [this](std::size_t i) { return brokers[i]->node().paused(); }) {
-    const auto count = static_cast<std::size_t>(params["nodes"]);
+      rare_watch(broker_count_of(params),
+                 [this](std::size_t i) { return brokers[i]->node().paused(); }) {
+    const std::size_t count = broker_count_of(params);
     for (std::size_t i = 0; i < count; ++i) {
         SimNode& node = world.add_node(broker_name(i, count));
         brokers.push_back(std::make_unique<BrokerNode>(node, i, params, on_end));
         brokers.back()->trimmed = &trims.records();
         view.durable.push_back(brokers.back()->durable_image());
     }
+    if (changes_members())
+        view.members = std::make_shared<VoterHistory>(view.durable, params["nodes"]);
     view.trimmed_through = [this](PartitionKey log) { return trims.committed(log); };
     view.compacted_through = std::bind_front(&TrimWatch::compacted, &trims);
     view.first_message = std::bind_front(&LogHistory::first_message, &history);

@@ -24,12 +24,15 @@ struct RunState {
     RunState(const RunOptions& run_options, StackPool& stack_pool, const OnEnd& on_end);
 
     bool is_cluster() const { return brokers.size() > 1; }
+    bool changes_members() const { return params["spare_nodes"] != 0; }
     // Null for a client's node.
     BrokerNode* broker_of(const SimNode& node) const;
     // That of a healthy leader after the faults have ended.
     std::optional<BrokerTerm> calm_term() const;
     // Without any, some checkers expect more. An episode that disturbs the cluster then stays off.
-    bool has_faults() const { return options.nemesis != "none" || !options.script.empty(); }
+    bool has_faults() const {
+        return options.nemesis != "none" || !options.script.empty() || changes_members();
+    }
     // Adds a line to the story that a failed run prints.
     void tell(const std::string& event);
 

@@ -6,9 +6,11 @@
 
 namespace mortar::sim {
 
-BalancedNet::BalancedNet(const client::ClientEnv& env, std::vector<std::string> backends)
+BalancedNet::BalancedNet(const client::ClientEnv& env, std::vector<std::string> backends,
+                         std::function<bool(std::size_t)> is_in_use)
     : env_(env),
       backends_(std::move(backends)),
+      is_in_use_(std::move(is_in_use)),
       rng_(env.rng.stream("balancer")),
       is_random_(rng_.one_in(2)),
       drops_packets_(rng_.one_in(2)),
@@ -16,8 +18,12 @@ BalancedNet::BalancedNet(const client::ClientEnv& env, std::vector<std::string> 
 
 Result<std::unique_ptr<Conn>> BalancedNet::connect(Fiber& fiber, const std::string& address,
                                                    MonoTime deadline) {
-    if (address == BALANCER_ADDRESS)
-        return env_.net.connect(fiber, backends_[choose_backend()], deadline);
+    if (address == BALANCER_ADDRESS) {
+        std::size_t backend = choose_backend();
+        while (!is_in_use_(backend))
+            backend = choose_backend();
+        return env_.net.connect(fiber, backends_[backend], deadline);
+    }
     MORTAR_SOMETIMES(true, "balancer: a client tries the leader's own address");
     if (!drops_packets_) return make_error(ErrorCode::CONNECTION_REFUSED, address);
     MORTAR_TRY(env_.scheduler.sleep_until(fiber, deadline));

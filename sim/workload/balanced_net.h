@@ -12,7 +12,8 @@ inline constexpr const char* BALANCER_ADDRESS = "balancer:7188";
 class BalancedNet final : public Net {
   public:
     // The policy (round robin or random), and whether other addresses refuse connections or drop packets, are drawn.
-    BalancedNet(const client::ClientEnv& env, std::vector<std::string> backends);
+    BalancedNet(const client::ClientEnv& env, std::vector<std::string> backends,
+                std::function<bool(std::size_t backend)> is_in_use);
 
     Result<std::unique_ptr<Listener>> listen(const std::string& address) override {
         return env_.net.listen(address);
@@ -25,6 +26,7 @@ class BalancedNet final : public Net {
 
     client::ClientEnv env_;
     std::vector<std::string> backends_;
+    std::function<bool(std::size_t)> is_in_use_;
     Rng rng_;
     bool is_random_;
     bool drops_packets_;

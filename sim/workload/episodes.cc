@@ -27,6 +27,8 @@ Episodes::Episodes(RunState& state) {
         params["compaction"] != 0 || (has_kafka(params) && params["transactions"] != 0);
     if (params["interruptions"] != 0 && compacts && state.has_faults())
         episodes_.push_back(make_interruption_episode(state));
+    if (params["step_faults"] != 0 && state.changes_members())
+        episodes_.push_back(make_step_fault_episode(state));
     if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
     if (has_kafka(params))

@@ -69,6 +69,8 @@ Result<kafka_wire::Metadata::Response> KafkaRoute::ask_metadata(
     known_.clear();
     for (const kafka_wire::Metadata::Broker& broker : metadata.brokers)
         known_.push_back(broker.endpoint.address());
+    // Real clients stop using a broker that Metadata no longer lists.
+    if (std::ranges::count(known_, connected_) == 0) connected_.clear();
     return metadata;
 }
 

@@ -23,7 +23,7 @@ OperatorWorkload::OperatorWorkload(SimWorld& world, const Params& params, MonoTi
       rng_(world.stream("run", "operator")) {
     node_.scheduler().spawn("app.operator", [this](Fiber& fiber) {
         client::LinkOptions options;
-        options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
+        options.addresses = client_addresses(broker_count_of(params_));
         options.token = CLIENT_TOKEN;
         Env env = node_.env();
         link_ = std::make_unique<client::Link>(client::client_env(env), options);

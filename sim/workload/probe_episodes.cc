@@ -102,10 +102,14 @@ class BalancerEpisode final : public ProbeEpisode {
     explicit BalancerEpisode(RunState& state)
         : ProbeEpisode(state, "balanced",
                        {"one address of a load balancer is enough", seconds(15), seconds(30)}),
-          producer_net_(env_, client_addresses(state.brokers.size())),
-          consumer_net_(env_, client_addresses(state.brokers.size())) {}
+          producer_net_(env_, client_addresses(state.brokers.size()),
+                        std::bind_front(&BalancerEpisode::is_voter, this)),
+          consumer_net_(env_, client_addresses(state.brokers.size()),
+                        std::bind_front(&BalancerEpisode::is_voter, this)) {}
 
   private:
+    // The balancer checks /readyz, which only voters pass.
+    bool is_voter(std::size_t broker) const { return state_.view.present_voters()[broker]; }
     bool must_move() const override { return !faults_on() && leader_health().has_value(); }
 
     Result<void> run(Fiber& fiber) override {

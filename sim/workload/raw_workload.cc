@@ -56,8 +56,7 @@ Result<void> RawWorkload::keep_topic(Fiber& fiber) {
 void RawWorkload::run_consumer(Fiber& fiber) {
     Env env = node_.env();
     Rng rng = env.rng.stream("app.raw");
-    const std::vector<std::string> addresses =
-        client_addresses(static_cast<std::size_t>(params_["nodes"]));
+    const std::vector<std::string> addresses = client_addresses(broker_count_of(params_));
     for (std::size_t broker = 0; !topic_.is_over;) {
         Result<std::unique_ptr<Conn>> conn =
             env.net.connect(fiber, addresses[broker % addresses.size()],

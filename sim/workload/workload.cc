@@ -113,8 +113,7 @@ void Workload::start() {
     if (jobs_ != nullptr) jobs_->start(link_options("jobs"), on_failure);
     if (queries_ != nullptr) queries_->start(link_options("queries"), on_failure);
     if (progress_ != nullptr) progress_->start(link_options("progress"), on_failure);
-    const std::vector<std::string> addresses =
-        client_addresses(static_cast<std::size_t>(params_["nodes"]));
+    const std::vector<std::string> addresses = client_addresses(broker_count_of(params_));
     for (std::size_t i = 0; i < hostile_nodes_.size(); ++i) {
         SimNode* node = hostile_nodes_[i];
         const std::string& address = addresses[i % addresses.size()];
@@ -172,7 +171,7 @@ bool Workload::all_groups_joined() const {
 
 client::LinkOptions Workload::link_options(const std::string& name) const {
     client::LinkOptions options;
-    options.addresses = client_addresses(static_cast<std::size_t>(params_["nodes"]));
+    options.addresses = client_addresses(broker_count_of(params_));
     options.token = CLIENT_TOKEN;
     options.rng_name = name;
     return options;

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "sim/base/script_names.h"
+
 #include <set>
 
 namespace mortar::sim::params_test {
@@ -60,7 +62,6 @@ TEST(Params, are_what_a_seed_has_always_drawn) {
 TEST(Params, that_are_new_are_the_same_in_every_run_that_is_not_wide) {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
         const Params params(seed, {});
-        EXPECT_EQ(params["nodes"], 3u);
         EXPECT_EQ(params["duration_s"], 30u);
         EXPECT_EQ(params["disk"], 0u);
         EXPECT_EQ(params["latency_us_max"], 300u);
@@ -68,6 +69,20 @@ TEST(Params, that_are_new_are_the_same_in_every_run_that_is_not_wide) {
         EXPECT_EQ(params["retransmit_one_in"], 500u);
         EXPECT_EQ(params["poll_max_wait_ms"], 5000u);
     }
+}
+
+TEST(Params, draw_five_nodes_and_spare_ones_unless_a_pin_fixes_the_cluster) {
+    std::set<std::pair<std::uint64_t, bool>> drawn;
+    for (std::uint64_t seed = 1; seed <= 500; ++seed) {
+        const Params params(seed, {});
+        drawn.emplace(params["nodes"], params["spare_nodes"] != 0);
+        for (const Values& pins :
+             {Values{{"scenario_version", 10}}, Values{{"nodes", 3}}, Values{{"drill", 7}}}) {
+            EXPECT_EQ(Params(seed, pins)["nodes"], 3u);
+            EXPECT_EQ(Params(seed, pins)["spare_nodes"], 0u);
+        }
+    }
+    EXPECT_EQ(drawn, (decltype(drawn){{3, false}, {3, true}, {5, false}, {5, true}}));
 }
 
 TEST(Params, of_older_scenario_versions_default_to_one_node) {
@@ -137,6 +152,7 @@ TEST(Params, that_are_pinned_change_no_other) {
         expected[name] = value + 1;
         if (name == "kafka") expected["format"] = FORMAT_STARTS_AT_4;
         if (name == "transactions") expected["kafka"] = 1;
+        if (name == "spare_nodes") expected["availability"] = AVAILABILITY_MEMBER_CHANGE;
         EXPECT_EQ(Params(5, {{"wide", 1}, {name, value + 1}}).all(), expected);
     }
 }

@@ -53,9 +53,8 @@ class Recovery {
             if (log_.checkpointed_next > next_ || known_.end.last >= next_ ||
                 directory_.is_start_corrupt)
                 found_damage(next_, "all segments are gone");
-            // The lost files may have held more than the checkpoint and the manifest know of.
-            if (log_.faulty_from && !directory_.is_start_corrupt)
-                MORTAR_TRY(report_uncertain_end(fiber));
+            // The lost files, or a corrupt start file, may have reached further than the checkpoint and the manifest know of.
+            if (log_.faulty_from) MORTAR_TRY(report_uncertain_end(fiber));
             if (!log_.faulty_from) take_journaled();
             if (directory_.is_start_corrupt) claim(next_.next());
             claim(log_.checkpointed_next);

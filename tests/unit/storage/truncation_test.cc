@@ -86,6 +86,21 @@ TEST_F(Truncation, does_not_come_undone_when_its_empty_segment_is_lost) {
     EXPECT_EQ(uncertain_count, 1);
 }
 
+// A follower that has taken over its leader's start has no other file that says where its log ends.
+TEST_F(Truncation, leaves_the_end_uncertain_when_only_a_corrupt_start_file_remains) {
+    run([this](Fiber& fiber) {
+        ASSERT_TRUE(logs[0]->trim(fiber, last_of(3), {}).ok());
+        ASSERT_TRUE(node.disk().sync_folder(fiber, DIRECTORY).ok());
+    });
+    for (const std::string& path : node.disk().durable_files(DIRECTORY)) {
+        if (path.ends_with(".seg")) lose(path);
+    }
+    ASSERT_TRUE(node.disk().flip_bit(std::string(DIRECTORY) + "/start.mqs", 12, 0));
+    crash_and_recover();
+    EXPECT_EQ(logs[0]->faulty_from(), first_of(1));
+    EXPECT_EQ(uncertain_count, 1);
+}
+
 TEST_F(Truncation, keeps_later_records_of_the_journal_when_its_segment_is_lost) {
     truncate_after_the_first();
     append_and_commit(0, "later", 2);

@@ -379,7 +379,12 @@ void Link::on_connected(const Result<ByteSpan>& answer) {
         end_session(answer.error());
         return;
     }
-    route_.set_members(wire::decode_connect_result(*answer));
+    const std::string_view members = wire::decode_connect_result(*answer);
+    if (members.empty() && route_.is_former_member()) {
+        return end_session(make_error(ErrorCode::CONNECTION_CLOSED,
+                                      "the node at this address is no longer of the cluster"));
+    }
+    route_.set_members(members);
     up_ = true;
     came_up_ = true;
     ++session_;

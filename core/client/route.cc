@@ -99,11 +99,18 @@ Route::Attempt Route::next() {
     return {current_, std::exchange(pause_, {}), is_hurried(), begins_round};
 }
 
+bool Route::is_former_member() const {
+    return given_members_.contains(current_) && std::ranges::count(members_, current_) == 0;
+}
+
 void Route::set_members(std::string_view addresses) {
     if (addresses.empty()) return;
     members_ = split_addresses({std::string(addresses)});
     members_.resize(std::min(members_.size(), MEMBER_COUNT_MAX));
     addresses_.resize(given_count_);
+    for (const std::string& given : addresses_) {
+        if (std::ranges::count(members_, given) > 0) given_members_.insert(given);
+    }
     are_members_reachable_ =
         are_members_reachable_ || std::ranges::any_of(members_, [this](const std::string& member) {
             return member == current_ || std::ranges::count(addresses_, member) > 0;

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -81,6 +82,8 @@ class Route {
     // A broker has named the cluster's members. They replace those that were named before. Until one of them is known to be
     // reachable, a round has at most one of them, mostly after two rounds in which no given address has responded.
     void set_members(std::string_view addresses);
+    // The address tried last was given, and belonged to a member that is gone. A node there that names no members is of another cluster.
+    bool is_former_member() const;
     // The next attempt begins a new round.
     bool is_round_over() const { return preferred_.empty() && !find_untried(); }
     // The list names another broker than the one tried last.
@@ -106,6 +109,7 @@ class Route {
     std::vector<std::string> addresses_;
     std::size_t given_count_;  // the first ones of addresses_
     std::vector<std::string> members_;
+    std::set<std::string> given_members_;  // at any time
     bool are_members_reachable_ = false;
     std::size_t tried_member_count_ = 0;
     Rng rng_;

@@ -471,6 +471,7 @@ const isTcpUrl = (url) => /^(tcp|tls):/.test(url);
 class AddressBook {
   #configured;
   #learned = [];
+  #members = new Map();
   #requiresTls;
   leader = null;
 
@@ -492,6 +493,14 @@ class AddressBook {
 
   // A broker responded at `url`, which settles the meaning of an ambiguous address.
   confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
+
+  // Returns false if the node at `url` is of another cluster, which empty nodes may have founded at the addresses of former members.
+  learnMembers(url, addresses) {
+    if (addresses.length === 0) return this.#members.get(url) !== false;
+    for (const former of this.#members.keys()) this.#members.set(former, false);
+    for (const member of addresses.map((each) => this.learn(each))) if (member) this.#members.set(member, true);
+    return true;
+  }
 
   // Returns the URL of a hinted address, or null if it is malformed.
   learn(hint) {
@@ -1046,7 +1055,9 @@ class Connection {
   #shakeHands(token, clientName) {
     this.send(connectFrame(this.version, token, clientName), (error, result) => {
       if (error) return this.end(error);
-      if (result.left > 2) this.#events.onMembers?.(decodeText(result.bytes(result.u16())).split(","));
+      const members = result.left > 2 ? decodeText(result.bytes(result.u16())).split(",") : [];
+      if (this.#events.onMembers?.(members) === false)
+        return this.end(connectionClosed("the node at this address is no longer of the cluster", "not_executed"));
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {
@@ -1199,9 +1210,7 @@ class LeaderSearch {
     candidate.dueAt = now() + backoffMs(1, OVERLAP_AFTER_MS, OVERLAP_AFTER_MS);
     try {
       const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
-        onMembers: (addresses) => {
-          if (isTcpUrl(candidate.url)) for (const address of addresses) this.#settings.addressBook.learn(address);
-        },
+        onMembers: (addresses) => !isTcpUrl(candidate.url) || this.#settings.addressBook.learnMembers(candidate.url, addresses),
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();

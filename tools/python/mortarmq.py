@@ -1325,13 +1325,20 @@ class Cluster:
         self.unproven_members: list[str] = []  # behind a load balancer, they may all drop packets
         self._given = addresses
         self._reaches_members = False
+        self._given_members: set[str] = set()  # at any time
+        self._members: list[str] = []
+
+    def is_another_cluster(self, connect_result: bytes, address: str) -> bool:
+        """Empty nodes may have founded one at the addresses of members that are gone."""
+        return len(connect_result) <= 2 and address in self._given_members and address not in self._members
 
     def learn_members(self, connect_result: bytes, address: str) -> None:
         """A cluster whose nodes have been changed names them. They replace those that it named before."""
         if len(connect_result) <= 2:
             return
         named = connect_result[2 : 2 + int.from_bytes(connect_result[:2], "big")].decode(errors="replace").split(",")
-        members = [each for each in named if _is_address(each)]
+        members = self._members = [each for each in named if _is_address(each)]
+        self._given_members.update(each for each in self._given if each in members)
         self._reaches_members |= any(each in members for each in (address, *self._given))
         self.unproven_members = [] if self._reaches_members else members
         if self._reaches_members:
@@ -1705,7 +1712,9 @@ class Link:
         self._drop(error, None, is_fatal=is_fatal)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
-        if isinstance(response, bytes):
+        if isinstance(response, bytes) and self._cluster.is_another_cluster(response, self._route.address):
+            self._lose("the node at this address is no longer of the cluster")
+        elif isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
             self._cluster.learn_members(response, self._route.address)

@@ -69,6 +69,8 @@ export class AddressBook {
   #configured;
   /** @type {string[]} */
   #learned = [];
+  /** @type {Map<string, boolean>} by URL, for every member so far: whether it still is one */
+  #members = new Map();
   #requiresTls;
   /** @type {string | null} */
   leader = null;
@@ -97,6 +99,15 @@ export class AddressBook {
   // A broker responded at `url`, which settles the meaning of an ambiguous address.
   /** @param {string} url */
   confirm(url) { this.#configured = this.#configured.map((meanings) => (meanings.includes(url) ? [url] : meanings)); }
+
+  // Returns false if the node at `url` is of another cluster, which empty nodes may have founded at the addresses of former members.
+  /** @type {(url: string, addresses: string[]) => boolean} */
+  learnMembers(url, addresses) {
+    if (addresses.length === 0) return this.#members.get(url) !== false;
+    for (const former of this.#members.keys()) this.#members.set(former, false);
+    for (const member of addresses.map((each) => this.learn(each))) if (member) this.#members.set(member, true);
+    return true;
+  }
 
   // Returns the URL of a hinted address, or null if it is malformed.
   /** @param {string} hint */

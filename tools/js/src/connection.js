@@ -32,7 +32,8 @@ const meansUnavailable = (error) => [
 /**
  * @typedef {object} ConnectionEvents
  * @property {(error: MortarError) => void} onEnd after every pending request has failed with CONNECTION_CLOSED
- * @property {(addresses: string[]) => void} [onMembers] the TCP addresses of a cluster whose nodes have been changed
+ * @property {(addresses: string[]) => boolean} [onMembers] the TCP addresses of a cluster whose nodes have been changed, or none; returns
+ *   false if the node is of another cluster
  * @property {() => void} [onReady] the node is the leader
  * @property {() => void} [onStalled] the last chance to send something before the connection is closed as dead
  * @property {(message: import("./protocol.js").MessageFrame) => void} [onMessage]
@@ -152,7 +153,9 @@ export class Connection {
   #shakeHands(token, clientName) {
     this.send(connectFrame(this.version, token, clientName), (error, result) => {
       if (error) return this.end(error);
-      if (result.left > 2) this.#events.onMembers?.(decodeText(result.bytes(result.u16())).split(","));
+      const members = result.left > 2 ? decodeText(result.bytes(result.u16())).split(",") : [];
+      if (this.#events.onMembers?.(members) === false)
+        return this.end(connectionClosed("the node at this address is no longer of the cluster", "not_executed"));
       this.isTokenAccepted = true;
       // Every node accepts CONNECT, but only the leader looks up a topic.
       this.send(leaderProbe(), (refusal) => {

@@ -87,9 +87,7 @@ export class LeaderSearch {
     try {
       /** @type {Connection} */
       const connection = new Connection(this.#settings, candidate.url, version, forms[0], {
-        onMembers: (addresses) => {
-          if (isTcpUrl(candidate.url)) for (const address of addresses) this.#settings.addressBook.learn(address);
-        },
+        onMembers: (addresses) => !isTcpUrl(candidate.url) || this.#settings.addressBook.learnMembers(candidate.url, addresses),
         onReady: () => {
           this.#attempts.delete(connection);
           this.stop();

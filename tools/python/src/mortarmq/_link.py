@@ -160,7 +160,9 @@ class Link:
         self._drop(error, None, is_fatal=is_fatal)
 
     def _on_greeted(self, _context: Any, response: Response) -> None:
-        if isinstance(response, bytes):
+        if isinstance(response, bytes) and self._cluster.is_another_cluster(response, self._route.address):
+            self._lose("the node at this address is no longer of the cluster")
+        elif isinstance(response, bytes):
             self.is_up = self._cluster.has_connected = True
             self.session += 1
             self._cluster.learn_members(response, self._route.address)

@@ -317,9 +317,12 @@ Result<void> Broker::listen() {
     const auto group_source = [this] {
         return ready_ && parts_->kafka_node != nullptr ? &parts_->office->groups() : nullptr;
     };
-    parts_->admin =
-        MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
-                                      AdminGate(config, parts_->auth), console, group_source));
+    const auto is_removed = [this] {
+        return parts_->replica != nullptr && parts_->replica->is_removed();
+    };
+    parts_->admin = MORTAR_TRY(start_admin_server(admin_env_, *this, config.listen_admin,
+                                                  AdminGate(config, parts_->auth, is_removed),
+                                                  console, group_source));
     client_address_ = bound_address(config.listen_client, parts_->client_listener->port());
     admin_address_ = bound_address(config.listen_admin, parts_->admin->port());
     const ListenAddress admin = MORTAR_TRY(parse_address(config.listen_admin));

@@ -26,9 +26,10 @@ std::string_view field_of(const HttpRequest& request, const char* name) {
 
 }  // namespace
 
-AdminGate::AdminGate(const Config& config, const ClientAuth& auth)
+AdminGate::AdminGate(const Config& config, const ClientAuth& auth, std::function<bool()> is_removed)
     : hosts_(config.admin_hosts),
       auth_(&auth),
+      is_removed_(std::move(is_removed)),
       checks_hosts_(!config.admin_hosts.empty()),
       requires_token_(config.admin_requires_token) {
     hosts_.insert(hosts_.end(), {"localhost", config.listen_admin});
@@ -69,6 +70,11 @@ std::optional<HttpAnswer> AdminGate::require_monitor(const HttpRequest& request)
     const std::optional<Principal> principal =
         token.empty() ? std::nullopt : authenticate(*auth_, as_byte_span(token));
     if (!principal) return http_refusal(HTTP_UNAUTHORIZED, "this node does not know the token");
+    if (principal->permissions != nullptr && is_removed_ && is_removed_()) {
+        return http_refusal(HTTP_UNAUTHORIZED,
+                            "this node has been removed and does not hear of revocations, so it "
+                            "accepts only the tokens of its own file");
+    }
     if (principal->permissions == nullptr || principal->permissions->may_monitor())
         return std::nullopt;
     return http_refusal(HTTP_FORBIDDEN,

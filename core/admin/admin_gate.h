@@ -16,8 +16,9 @@ class AdminGate {
   public:
     // Admits everybody.
     AdminGate() = default;
-    // auth must outlive it.
-    AdminGate(const Config& config, const ClientAuth& auth);
+    // auth must outlive it. is_removed: whether this node has been removed from its cluster.
+    AdminGate(const Config& config, const ClientAuth& auth,
+              std::function<bool()> is_removed = nullptr);
 
     // These return the refusal, if there is one.
     std::optional<HttpAnswer> check_host(const HttpRequest& request) const;
@@ -33,6 +34,7 @@ class AdminGate {
 
     std::vector<std::string> hosts_;
     const ClientAuth* auth_ = nullptr;
+    std::function<bool()> is_removed_;
     bool checks_hosts_ = false;
     bool requires_token_ = false;
 };

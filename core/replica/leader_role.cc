@@ -60,7 +60,7 @@ Error lease_expired_error() {
 LeaderRole::LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                        peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                        ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-                       const MemberDirectory& members, ElectionWon won,
+                       MemberDirectory& members, ElectionWon won,
                        std::unique_ptr<HeartbeatSender> heartbeats,
                        std::function<bool()> needs_repair)
     : env_(env),

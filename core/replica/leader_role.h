@@ -46,7 +46,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     LeaderRole(Env& env, const ReplicaOptions& options, ReplicatedLogs& logs,
                peer::PeerRoster* peers, Office& office, Caretaker& caretaker,
                ElectionScheduler& elections, LeaderTracker& tracker, NodeSignal& signal,
-               const MemberDirectory& members, ElectionWon won,
+               MemberDirectory& members, ElectionWon won,
                std::unique_ptr<HeartbeatSender> heartbeats, std::function<bool()> needs_repair);
 
     // Sends INSTALL to the followers.
@@ -141,6 +141,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     void watch_link_speed();
     void watch_members();
     MemberProblems member_problems() const;
+    Result<void> connect_to_learners(Fiber& fiber);
     Result<void> elect_next_members(Fiber& fiber);
     Result<void> wait_for_majority(Fiber& fiber);
     Result<void> wait_for_metadata_commit(Fiber& fiber);
@@ -161,7 +162,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
     ElectionScheduler& elections_;
     LeaderTracker& tracker_;
     NodeSignal& signal_;
-    const MemberDirectory& members_;
+    MemberDirectory& members_;
     std::function<bool()> needs_repair_;  // of this node
 
     ElectionWon won_;

@@ -8,6 +8,8 @@
 namespace mortar {
 namespace {
 
+constexpr Duration LEARNER_CONNECT_PATIENCE = seconds(1);
+
 // A follower's time in sync begins anew with each election.
 bool is_any_in_sync_since(const std::vector<FollowerStatus>& followers, MonoTime since) {
     return std::ranges::any_of(followers, [since](const FollowerStatus& each) {
@@ -34,6 +36,7 @@ MemberProblems LeaderRole::member_problems() const {
 
 Result<void> LeaderRole::change_members(const MembershipChange& change) {
     const ClusterMembership current = members_.current();
+    if (change.cancels && !current.is_changing()) next_members_.reset();
     if (change.is_part_of(current) || (next_members_ && change.is_part_of(*next_members_)))
         return {};
     if (!won_.offline.empty() && !change.cancels) {
@@ -88,8 +91,28 @@ void LeaderRole::watch_members() {
     if (next_members_) signal_.notify();
 }
 
+// An empty node follows only a leader that heard it before its election, so each one that connects later costs another election.
+Result<void> LeaderRole::connect_to_learners(Fiber& fiber) {
+    std::vector<NodeId> added = next_members_.value().learners();
+    std::erase_if(added, [this](NodeId node) { return options_.is_member(node); });
+    if (added.empty()) return {};
+    members_.expect(next_members_.value());
+    const auto is_connected = [this](NodeId node) {
+        return peers_->channel(node, peer::Lane::CONTROL) != nullptr;
+    };
+    const MonoTime deadline = deadline_after(env_.clock, LEARNER_CONNECT_PATIENCE);
+    while (is_leading() && env_.clock.now() < deadline &&
+           !std::ranges::all_of(added, is_connected)) {
+        Result<void> waited = signal_.wait(fiber, deadline_after(env_.clock, HEARTBEAT_INTERVAL));
+        if (waited.is(ErrorCode::CANCELLED)) return waited;
+    }
+    return {};
+}
+
 // Requests in progress finish first, so that clients need not send them again.
 Result<void> LeaderRole::elect_next_members(Fiber& fiber) {
+    MORTAR_TRY(connect_to_learners(fiber));
+    if (!is_leading() || !next_members_) return {};
     enter(Phase::DRAINING);
     tracker_.forget();
     tracker_.expect_election();

@@ -152,8 +152,11 @@ Result<ClusterMembership> keep_only(const ClusterMembership& current,
                                     const std::vector<NodeId>& survivors) {
     for (const NodeId node_id : survivors) {
         if (current.find(node_id) == nullptr)
-            return refuse_change("node {} is not a member, as far as this node knows",
-                                 node_id.value);
+            return refuse_change(
+                "node {} is not a member, as far as this node knows. If it was added while this "
+                "node was down, run the command only on the other survivors, and then start all of "
+                "them",
+                node_id.value);
     }
     ClusterMembership next = current;
     ++next.version;

@@ -25,11 +25,18 @@ MemberDirectory::MemberDirectory(Log& log, ReplicaOptions& options, const Promis
 
 void MemberDirectory::refresh() {
     apply_installed();
+    expected_.members.clear();
     if (!has_changed_) return;
     on_changed_();
     publish();
     for (peer::PeerChannel* channel : channels_)
         tell(*channel);
+}
+
+void MemberDirectory::expect(const ClusterMembership& next) {
+    expected_ = next;
+    has_changed_ = true;
+    publish();
 }
 
 void MemberDirectory::apply_installed() {
@@ -66,7 +73,8 @@ std::vector<ClusterMember> MemberDirectory::peers() const {
     const peer::Members* told = newer();
     const ClusterMembership& newest = told == nullptr ? own : told->membership;
     std::vector<ClusterMember> all = store_.is_blank() ? std::vector<ClusterMember>() : own.members;
-    for (const ClusterMembership* source : {&std::as_const(options_.configured), &newest}) {
+    for (const ClusterMembership* source :
+         {&std::as_const(options_.configured), &newest, &expected_}) {
         for (const ClusterMember& member : source->members) {
             if (!newest.was_removed(member.node_id) &&
                 std::ranges::count(all, member.node_id, &ClusterMember::node_id) == 0)

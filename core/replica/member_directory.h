@@ -21,6 +21,8 @@ class MemberDirectory {
 
     // After an installation, after the node has become blank, and before its first connection.
     void refresh();
+    // A leader is about to propose these members. It connects to them until the next refresh.
+    void expect(const ClusterMembership& next);
 
     // The installed members, or else the configured ones.
     ClusterMembership current() const;
@@ -53,6 +55,7 @@ class MemberDirectory {
     std::optional<ClusterMembership> applied_;
     bool has_changed_ = false;  // since this process started
     std::optional<peer::Members> heard_;
+    ClusterMembership expected_;
     std::vector<peer::PeerChannel*> channels_;
 };
 

@@ -335,14 +335,19 @@ Result<MembershipReport> ReplicaNode::report_members() const {
 std::string ReplicaNode::client_addresses() const {
     const peer::Members* told = members_.excluded_by();
     if (is_single() || (told == nullptr && !membership())) return {};
+    const ClusterMembership& members = told != nullptr ? told->membership : *membership();
     std::string text;
-    for (const ClusterMember& member :
-         (told != nullptr ? told->membership : *membership()).members) {
+    std::size_t voter_count = 0;
+    for (const ClusterMember& member : members.members) {
         const std::string address = member.node_id == options_.self
                                         ? options_.client_address
                                         : client_address_of(member.node_id);
-        if (!address.empty()) text.append(text.empty() ? "" : ",").append(address);
+        if (address.empty()) continue;
+        text.append(text.empty() ? "" : ",").append(address);
+        if (member.is_voter) ++voter_count;
     }
+    // Clients replace their list with this one, so it must have a node of every majority.
+    if (2 * voter_count < members.voters().size()) return {};
     return text;
 }
 

@@ -99,13 +99,16 @@ class ReplicaNode final : public peer::PeerHandler,
     const std::optional<ClusterMembership>& membership() const { return store_.membership(); }
     // In the order in which they are preferred as leader.
     const std::vector<NodeId>& voters() const { return options_.priority; }
-    // Where clients reach the members, separated by commas. Empty while they are the configured ones.
+    // Where clients reach the members, separated by commas. Empty while they are the configured ones, or while this node
+    // knows the addresses of fewer than half of the voters.
     std::string client_addresses() const;
     // A removed node goes by the members that it was last told of.
     bool is_member(NodeId node) const;
     bool is_removed() const;
     // It has been removed, and is connected to a member.
     bool can_refer_to_members() const;
+    // That this node can name to its clients.
+    std::optional<KnownLeader> leader_for_clients() const;
     NodeId node_id() const { return options_.self; }
 
     Result<void> check_leading() const;
@@ -204,7 +207,6 @@ class ReplicaNode final : public peer::PeerHandler,
     void on_members_changed();
     std::unique_ptr<HeartbeatSender> make_heartbeats(
         LeaderEpoch leader_epoch, const std::optional<ClusterMembership>& members);
-    std::optional<KnownLeader> leader_for_clients() const;
     std::string client_address_of(NodeId node) const;
     bool is_fetch_needed() const;
     bool needs_repair() const;

@@ -138,7 +138,14 @@ class Story {
         const std::vector<std::string>& brokers = trace_.head.brokers;
         return std::find(brokers.begin(), brokers.end(), name) != brokers.end();
     }
-    std::size_t majority() const { return trace_.head.brokers.size() / 2 + 1; }
+    // Of the founders: a trace does not say who the voters are after a change.
+    std::size_t majority() const {
+        const auto founders = trace_.head.parameters.find("nodes");
+        return (founders == trace_.head.parameters.end() ? trace_.head.brokers.size()
+                                                         : founders->second) /
+                   2 +
+               1;
+    }
 
     std::size_t add(const TraceEvent& event, int weight, std::string text) {
         const bool is_of_cluster = event.kind == TraceKind::FAULT || event.kind == TraceKind::ROLE;

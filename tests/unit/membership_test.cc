@@ -62,6 +62,82 @@ TEST_F(Members, grow_from_one_to_five_are_all_replaced_and_shrink_to_one) {
     expect_all_messages();
 }
 
+TEST_F(Members, gain_their_learners_in_one_election) {
+    found({1, 2, 3});
+    create_all({4, 5});
+    world.run_for(seconds(2));
+    log.clear();
+    ASSERT_TRUE(begin(change_of({4, 5})).ok());
+    ASSERT_TRUE(run_until(
+        [this] { return members() && members()->waiting_for == "the next step begins"; }));
+    EXPECT_NE(log.find("election_decided"), std::string::npos);
+    EXPECT_EQ(log.find("election_decided"), log.rfind("election_decided"));
+}
+
+TEST_F(Members, stay_as_they_are_after_a_cancel_that_comes_before_the_first_step) {
+    found({1, 2, 3});
+    world.run_for(seconds(2));
+    run([this](Fiber& fiber) {
+        for (const MembershipChange& change : {change_of({4}), MembershipChange{.cancels = true}}) {
+            const wire::Manage request{.action = wire::ManageAction::CHANGE_MEMBERS,
+                                       .members = change};
+            ASSERT_TRUE(client::manage(fiber, env, producer.link(), {}, request, NEVER).ok());
+        }
+    });
+    world.run_for(seconds(5));
+    EXPECT_EQ(log.find("the members change"), std::string::npos);
+    expect_all_messages();
+}
+
+TEST_F(Members, keep_their_clients_when_the_first_nodes_found_another_cluster) {
+    found({1, 2, 3});
+    create_all({4, 5, 6});
+    carry_out(change_of({4, 5, 6}, {1, 2, 3}));
+    expect_all_messages();
+    for (const std::uint16_t id : Ids{1, 2, 3})
+        wipe(id);
+    for (const std::uint16_t id : Ids{1, 2, 3})
+        start(id);
+    ASSERT_TRUE(run_until([this] { return leader() != 0 && leader() <= 3; }));
+    for (const std::uint16_t id : Ids{4, 5, 6})
+        kill(id);
+    world.run_for(seconds(5));
+    for (const std::uint16_t id : Ids{4, 5, 6})
+        start(id);
+    expect_all_messages();
+}
+
+TEST_F(Members, ignore_the_step_of_a_leader_that_was_deposed_before_it_could_take_it) {
+    found({1, 2, 3});
+    create_all({5});
+    world.run_for(seconds(2));
+    ASSERT_EQ(leader(), 1);
+    std::vector<sim::PathFaultId> cuts;
+    for (const std::uint16_t id : Ids{2, 3}) {
+        cuts.push_back(world.network().break_path(*machines.at(id).node, *machines.at(1).node,
+                                                  {.is_blocked = true, .latency = {}}));
+        cuts.push_back(world.network().break_path(*machines.at(1).node, *machines.at(id).node,
+                                                  {.is_blocked = true, .latency = {}}));
+    }
+    // It loses its lease while it waits for node 4, which does not run.
+    world.run_for(milliseconds(700));
+    run([this](Fiber& fiber) {
+        client::Link link(env, {{"n1:7188"}, std::string(testing::TOKEN), "admin"});
+        link.start();
+        const wire::Manage request{.action = wire::ManageAction::CHANGE_MEMBERS,
+                                   .members = change_of({4})};
+        EXPECT_TRUE(client::manage(fiber, env, link, {}, request, NEVER).ok());
+        link.close(fiber);
+    });
+    world.run_for(seconds(5));
+    for (const sim::PathFaultId cut : cuts)
+        world.network().heal_path(cut);
+    carry_out(change_of({5}));
+    ASSERT_TRUE(run_until([this] { return leader() == 1 && members(); }));
+    EXPECT_EQ(voters(), (Ids{1, 2, 3, 5}));
+    EXPECT_EQ(members()->membership.find(NodeId(4)), nullptr);
+}
+
 TEST_F(Members, replace_a_dead_node) {
     found({1, 2, 3});
     wipe(1);

@@ -41,7 +41,11 @@ std::vector<BrokerAddress> Call::brokers() const {
 }
 
 std::optional<BrokerAddress> Call::leader() const {
-    const std::optional<NodeId> known = node.leader();
+    std::optional<NodeId> known = node.leader();
+    if (node.replica.is_removed()) {
+        if (const std::optional<KnownLeader> told = node.replica.leader_for_clients())
+            known = told->node;
+    }
     for (BrokerAddress& broker : brokers()) {
         if (known && broker.node_id == known->value) return std::move(broker);
     }

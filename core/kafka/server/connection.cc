@@ -248,7 +248,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     ConnectedCaller& access = *MORTAR_TRY(login_.access(request.client_id));
     // Its topics and rights are out of date. It responds once, so that the client does not keep asking this node.
     if (node_.replica.is_removed()) {
-        if (request.api->key != ApiKey::METADATA)
+        if (request.api->key != ApiKey::METADATA && request.api->key != ApiKey::FIND_COORDINATOR)
             return make_error(ErrorCode::INVALID_ARGUMENT,
                               "this node has been removed from the cluster");
         is_stopped_ = true;

@@ -6,6 +6,7 @@ import json
 import pathlib
 import re
 import shlex
+import select
 import shutil
 import socket
 import subprocess
@@ -147,6 +148,21 @@ for await (const line of createInterface(process.stdin)) {{ await client.publish
         publish_with_each()
         self.assertEqual(self.stored(), ["a", "python", "node", "python", "node"])
 
+        # The first nodes found an empty cluster, which is the only one that responds for a while.
+        members = self.cluster.nodes[3:]
+        for node in members:
+            node.kill()
+        for node in first:
+            shutil.rmtree(node.data)
+            node.start()
+        wait_until(lambda: any(node.status().get("leader_id") for node in first), "the first nodes to elect a leader")
+        for program in programs:
+            program.stdin.write(b"\n")
+        self.assertEqual(select.select([program.stdout for program in programs], [], [], 5)[0], [])
+        for node in members:
+            node.start()
+        self.assertEqual([program.stdout.readline() for program in programs], [b"sent\n"] * 2)
+
     def test_tools_cluster_adds_and_removes(self):
         port = self.enterContext(free_port_range(socket.AF_INET, "127.0.0.1", 45))
         cluster = [HERE.parents[2] / "tools/cluster", "--dir", self.enterContext(tempfile.TemporaryDirectory()), "--bin", BIN]
@@ -172,6 +188,18 @@ for await (const line of createInterface(process.stdin)) {{ await client.publish
         change = shlex.split(re.search(r"mortarmq (cluster change .*)", steps)[1])
         self.assertIn(f"4\tvoter\t127.0.0.5:{port + 1}\t0\tis in sync", self.run_program(*cli, *change, "--remove", 3))
         self.assertIn("node4/node.pem", self.run_program(BIN / "mortarmq", "cluster", "renew", "--dir", root))
+
+    def test_a_removed_node_accepts_no_named_token_on_its_admin_port(self):
+        self.start_with_message(3)
+        first = self.cluster.nodes[0]
+        first.kill()
+        edit_config(first, admin_requires_token=True)
+        first.start()
+        token = self.cli("tokens", "create", "old", "--monitor").strip()
+        wait_until(lambda: first.request("/stats?node=self", Authorization=f"Bearer {token}")[0] == 200, "the node to know the token")
+        self.cli(*change_arguments([start_new_node(self.cluster)], [first]))
+        wait_until(lambda: first.request("/stats?node=self", Authorization=f"Bearer {token}")[0] == 401, "the node to refuse the token")
+        self.assertEqual(first.request("/stats?node=self", Authorization=f"Bearer {ROOT_TOKEN}")[0], 200)
 
 
 class Backups(MemberCase):

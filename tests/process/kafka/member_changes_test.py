@@ -119,6 +119,23 @@ class MemberChanges(KafkaCase):
     def test_with_a_leader_kill_in_each_step(self):
         self.change_everything(kills_leaders=True)
 
+    def test_clients_that_know_only_a_removed_node(self):
+        self.drivers = {client: self.driver(driver) for client, driver in DRIVERS.items()}
+        self.start_single_node()
+        [first] = self.cluster.nodes
+        first.kill()
+        edit_config(first, join=True)
+        first.start()
+        self.cluster.cli(*change_arguments([start_new_node(self.cluster)], [first]))
+        self.cluster.bootstrap, self.applications = first.kafka, {}
+        for client in DRIVERS:
+            self.cluster.create_topic(client)
+            self.cluster.create_topic(f"{client}-copy")
+            self.launch(client, "producer", "produce", client).program.process.stdin.write(b"value\n")
+            self.launch(client, "transactions", "transform", client, f"{client}-copy")
+            consumer = self.launch(client, "consumer", "consume", f"{client}-copy", client, "isolation.level=read_committed")
+            self.wait_until(lambda consumer=consumer: "record " in consumer.program.output.read_text(), f"the copy of {client}")
+
     def change_everything(self, kills_leaders):
         self.drivers = {client: self.driver(driver) for client, driver in DRIVERS.items()}
         self.start_single_node()

@@ -151,8 +151,8 @@ bool mentions_lost_leader(std::string_view text) {
 
 std::string error_text(const Error& error) {
     if (error.code == ErrorCode::TIMED_OUT && mentions_lost_leader(error.detail)) {
-        return "timed out without reaching a leader: a failover is in progress, fewer than two "
-               "nodes are up, or the leader's address is unreachable from here\n" +
+        return "timed out without reaching a leader: a failover is in progress, no majority of the "
+               "nodes is up, or the leader's address is unreachable from here\n" +
                error.to_string();
     }
     const std::string_view step = next_step(error);

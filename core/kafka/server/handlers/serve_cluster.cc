@@ -219,9 +219,11 @@ FindCoordinatorResponse serve(Call& call, const FindCoordinatorRequest& request)
             {std::string(key), check_coordinator_key(call, request.key_type, key)});
         needs_leader = needs_leader || response.coordinators.back().status.ok();
     }
-    if (needs_leader && !call.node.leader()) (void)call.node.controller.catch_up(call.fiber);
-    if (call.node.replica.is_cut_off())
-        call.close_reason = "this node is cut off from the other nodes";
+    if (!call.node.replica.is_removed()) {
+        if (needs_leader && !call.node.leader()) (void)call.node.controller.catch_up(call.fiber);
+        if (call.node.replica.is_cut_off())
+            call.close_reason = "this node is cut off from the other nodes";
+    }
     const std::optional<BrokerAddress> leader = call.leader();
     for (FindCoordinatorResponse::Found& found : response.coordinators) {
         if (!found.status.ok()) continue;

@@ -531,7 +531,9 @@ void Broker::follow_members(const std::vector<ClusterMember>& peers) {
     parts_->links->set_peers(addresses);
     if (parts_->kafka_brokers != nullptr) parts_->kafka_brokers->set_peers(ids);
     if (parts_->guard != nullptr) parts_->guard->set_peers(std::move(ids));
-    if (parts_->server != nullptr) parts_->server->end_outdated_connections();
+    // A leader that is still in office has only expected new members, and its step will end the connections.
+    if (parts_->server != nullptr && !parts_->replica->office_held())
+        parts_->server->end_outdated_connections();
     const std::optional<ClusterMembership>& installed = parts_->replica->membership();
     if (!installed) return;
     Config& config = options_.config;

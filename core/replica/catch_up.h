@@ -109,6 +109,8 @@ class CatchUp {
     // Of any log of the node.
     void on_flushed() { flushed_.notify_all(); }
 
+    void set_rate(std::uint64_t bytes_per_second) { bytes_per_second_ = bytes_per_second; }
+
   private:
     // Repeats the attempt after adopting the source's start, as long as it says TRIMMED.
     using Attempt = Result<void> (CatchUp::*)(Fiber&, PartitionKey, const CopySource&);

@@ -10,6 +10,8 @@ inline constexpr std::size_t APPEND_FRAME_BYTES_MAX = 1u << 20;
 inline constexpr std::size_t APPEND_IN_FLIGHT_BYTES = 16u << 20;
 inline constexpr std::uint32_t FETCH_BYTES_MAX = 1u << 20;
 inline constexpr std::uint64_t CATCH_UP_BYTES_PER_SECOND = 128u << 20;
+// A learner has everything to copy, and a change waits for it. At this rate, producers at half load keep up on two processors.
+inline constexpr std::uint64_t LEARNER_BYTES_PER_SECOND = 192u << 20;
 
 struct FlowLimits {
     // A frame may exceed its limit by one record.

@@ -437,8 +437,10 @@ void Leader::keep_to_rate(Follower& follower, std::size_t bytes) {
     const auto since_ms =
         static_cast<std::uint64_t>(std::max((now - oldest.at).to_ms(), std::int64_t{1}));
     const std::uint64_t gained = others_bytes - std::min(others_bytes, oldest.in_sync_bytes);
+    const bool is_learner = std::ranges::count(term_.learners, follower.node_id) > 0;
     const std::uint64_t bytes_per_second =
-        std::max(BACKLOG_BYTES_PER_SECOND, gained * 2 * 1000 / since_ms);
+        std::max(is_learner ? LEARNER_BYTES_PER_SECOND : BACKLOG_BYTES_PER_SECOND,
+                 gained * 2 * 1000 / since_ms);
     const Duration cost{static_cast<std::int64_t>(bytes * 1'000'000'000 / bytes_per_second)};
     follower.may_send_at = std::max(follower.may_send_at, now - BACKLOG_BURST) + cost;
     MORTAR_SOMETIMES(follower.may_send_at > now, "leader: a follower's backlog is sent slowly");

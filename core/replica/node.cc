@@ -371,6 +371,8 @@ bool ReplicaNode::can_refer_to_members() const {
 
 void ReplicaNode::on_members_changed() {
     contact_.set_majority(options_.majority());
+    catch_up_.set_rate(options_.is_voter(options_.self) ? options_.flow.catch_up_bytes_per_second
+                                                        : LEARNER_BYTES_PER_SECOND);
     prober_.set_other_nodes(nodes_after_self(options_));
 }
 

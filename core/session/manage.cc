@@ -61,8 +61,10 @@ Result<void> check_new_address(const std::string& addr, const ClusterMembership&
 Result<MembershipReport> manage_members(ReplicaNode& replica, const wire::Manage& request) {
     if (request.action == wire::ManageAction::CHANGE_MEMBERS) {
         const MembershipReport current = MORTAR_TRY(replica.report_members());
-        for (const MembershipChange::Added& node : request.members.added)
-            MORTAR_TRY(check_new_address(node.addr, current.membership));
+        for (const MembershipChange::Added& node : request.members.added) {
+            // A node that runs alone is refused below, with all that it needs.
+            if (!replica.is_single()) MORTAR_TRY(check_new_address(node.addr, current.membership));
+        }
         MORTAR_TRY(replica.change_members(request.members));
     }
     return replica.report_members();

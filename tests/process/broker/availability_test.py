@@ -222,6 +222,8 @@ class Transfer(AvailabilityCase):
 
     def test_the_leadership_moves_to_the_named_node_or_to_any(self):
         self.cli("produce", "small", given="before\n")
+        # A majority has the message, but a follower that has only just joined cannot take over until it has it too.
+        self.wait_until_ready()
         last = self.followers[1]
         self.assertEqual(self.transfer("--to", last.number), {"result": "transferred", "leader_id": last.number})
         self.assertEqual(last.status()["leader_id"], last.number)

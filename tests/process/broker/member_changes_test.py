@@ -5,8 +5,8 @@ import ctypes
 import json
 import pathlib
 import re
-import shlex
 import select
+import shlex
 import shutil
 import socket
 import subprocess

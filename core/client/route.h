@@ -3,7 +3,7 @@
 //           after the other; a round that led to no leader is followed by a random pause, which doubles while no broker
 //           responds. A good session's end begins anew, at the same broker first: it may only have restarted.
 // Owns:     the list, and what the present round has learned. A named leader that is not in the list is tried, not kept.
-//           The members of a cluster that has changed them are kept after the given addresses.
+//           The members of a cluster that has changed them are kept too, and follow the given addresses as set_members says.
 // Errors:   none.
 // Invariant: between two pauses at most list + HINTS_PER_ROUND_MAX + 1 attempts. In a round nobody is tried again that did
 //           not answer, and no hint is followed that is older than what was heard before.

@@ -7,7 +7,7 @@
 //           is the same everywhere.
 //           What is fetched is appended as from a leader, so a restart goes on where it was.
 //           A replica that lacks the last record that the peer has trimmed adopts the peer's start.
-// Units:    at most bytes_per_second, over all logs together.
+// Units:    at most bytes_per_second, or what set_rate gave last, over all logs together.
 // Errors:   STALE_LEADER_EPOCH (this node, or the peer, has promised a higher one), DIVERGENT_COMMITTED (it would have to cut
 //           what it knows committed: nothing was cut), NOT_FOUND (the log is gone), MALFORMED_PAYLOAD (the copy is not as it
 //           was said to be), STORAGE_HIGH_WATERMARK (the SpaceBudget refuses a fetch; an intact log is then a prefix of the

@@ -35,6 +35,7 @@ inline constexpr std::size_t APPEND_SECTION_COUNT_MAX = 4096;
 inline constexpr std::uint64_t SOFT_GAP_BYTES = 64u << 20;
 // A follower that is behind, while another one is in sync, is sent at most so much, or twice what that one takes: records of
 // long ago must not take the disk and the processors away from producers. Nobody's commit waits for it.
+// A learner gets LEARNER_BYTES_PER_SECOND instead.
 inline constexpr std::uint64_t BACKLOG_BYTES_PER_SECOND = 48u << 20;
 inline constexpr Duration BACKLOG_BURST = milliseconds(100);
 inline constexpr Duration SOFT_GAP_TIME = seconds(1);

@@ -1,5 +1,5 @@
 // MemberDirectory knows the members of the cluster: those of the configuration, those that this node was installed with, and newer ones
-// that a peer has told it of. It keeps the voters and learners in ReplicaOptions equal to the installed ones.
+// that a peer has told it of or that it is about to propose. It keeps the voters and learners in ReplicaOptions equal to the installed ones.
 // Invariant: what a peer tells decides only whom this node connects to and whether it stands. It never changes a majority.
 #pragma once
 

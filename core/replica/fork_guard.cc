@@ -21,6 +21,17 @@ void send_terms(peer::PeerChannel& channel, const peer::Terms& terms) {
     if (channel.version() >= peer::PEER_VERSION_OF_TERMS) channel.send_message(terms);
 }
 
+std::string describe_fork(LeaderEpoch fork, const peer::Terms& own, const peer::Terms& other) {
+    const char* cause = "as after disks were put back to older copies";
+    if (was_forced_after(other, fork)) {
+        cause =
+            "and the others have continued without this node after `mortarmq cluster force-leader`";
+    } else if (was_forced_after(own, fork)) {
+        cause = "and this node has continued without it after `mortarmq cluster force-leader`";
+    }
+    return fmt::format("their histories differ in leader epoch {}, {}", fork.value, cause);
+}
+
 }  // namespace
 
 Result<void> ForkGuard::load(Fiber& fiber, bool holds_data) {
@@ -104,10 +115,7 @@ void ForkGuard::review(NodeId node, Peer& peer) {
     if (peer.refusal) return;
     if (const std::optional<LeaderEpoch> fork = find_fork(own_, peer.history)) {
         MORTAR_SOMETIMES(true, "terms: a peer has forked");
-        refuse(node, peer,
-               fmt::format("their histories differ in leader epoch {}, as after disks were put "
-                           "back to older copies",
-                           fork->value));
+        refuse(node, peer, describe_fork(*fork, own_, peer.history));
     } else if (!store_.is_blank() && peer.history.cluster_id == store_.cluster_id() &&
                was_forced_after(peer.history, store_.promised_epoch())) {
         // Its installation would truncate records that may be the last replicas of acknowledged ones.

@@ -131,7 +131,15 @@ class ForcedElection(ClusterCase):
         self.force(self.a)
         self.assert_serves()
 
-    def test_the_last_node_continues_and_an_old_one_keeps_its_data(self):
+    def test_the_last_node_continues_after_it_has_missed_messages(self):
+        self.continue_on_the_last_node(next(node for node in self.cluster.nodes if node is not self.cluster.leader()))
+
+    def test_the_last_node_continues_after_it_has_missed_an_election(self):
+        self.continue_on_the_last_node(self.cluster.leader())
+
+    def continue_on_the_last_node(self, last):
+        """An old node that returns is refused with the cause, and keeps its data."""
+        self.a, self.b, self.c = sorted(self.cluster.nodes, key=lambda node: node is last)
         wait_until(lambda: self.holds(self.c, "first"), "the message on the last node")
         self.c.kill()
         self.cli("produce", "t", given="only on the lost nodes\n")

@@ -1,5 +1,7 @@
 #include "core/kafka/server/failed_batches.h"
 
+#include <algorithm>
+
 namespace mortar::kafka {
 namespace {
 
@@ -28,9 +30,18 @@ FailedBatches::Position FailedBatches::position_of(const Batch& batch) const {
 }
 
 bool FailedBatches::must_withhold_ok(const Batch& batch) const {
+    if (precedes_response_to_retry(batch)) return true;
     const auto found = ranges_.find(key_of(batch));
     return found != ranges_.end() && found->second.generation == batch.origin.generation &&
            position_of(batch) == Position::BEHIND;
+}
+
+bool FailedBatches::precedes_response_to_retry(const Batch& batch) const {
+    const auto found = decided_retries_.find(key_of(batch));
+    if (found == decided_retries_.end()) return false;
+    const DecidedRetry& retry = found->second;
+    return batch.arrival < retry.arrival && batch.origin.generation == retry.origin.generation &&
+           number_precedes(retry.origin.first_number, batch.origin.first_number);
 }
 
 bool FailedBatches::defies_splitting(const Batch& batch) const {
@@ -72,6 +83,7 @@ void FailedBatches::on_failed(const Batch& batch, Retry retry) {
 void FailedBatches::on_decided(const Batch& batch) {
     const auto found = ranges_.find(key_of(batch));
     if (found == ranges_.end() || batch.origin.generation < found->second.generation) return;
+    note_decided_retry(batch);
     Range& range = found->second;
     const std::uint32_t next = number_after(batch);
     if (batch.origin.generation > range.generation || !number_precedes(next, range.end)) {
@@ -79,6 +91,14 @@ void FailedBatches::on_decided(const Batch& batch) {
     } else if (number_precedes(range.first, next)) {
         range = {range.generation, next, range.end, Retry::WHOLE, next, 0, range.failed_at};
     }
+}
+
+// Without room, the retry that arrived first is forgotten: it is the least likely to have batches pending before it.
+void FailedBatches::note_decided_retry(const Batch& batch) {
+    decided_retries_[key_of(batch)] = {batch.origin, batch.arrival};
+    if (decided_retries_.size() <= PARTITION_COUNT_MAX) return;
+    decided_retries_.erase(std::ranges::min_element(
+        decided_retries_, {}, [](const auto& each) { return each.second.arrival; }));
 }
 
 // The batches before it, if any, were stored or given up: otherwise one of them would have failed again since this one did.

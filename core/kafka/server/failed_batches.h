@@ -26,6 +26,7 @@ class FailedBatches {
         std::int32_t partition = 0;
         BatchOrigin origin;
         std::uint32_t count = 0;
+        std::uint64_t arrival = 0;  // from next_arrival()
     };
     enum class Position : std::uint8_t {
         UNRELATED,
@@ -40,9 +41,11 @@ class FailedBatches {
 
     explicit FailedBatches(const Clock& clock) : clock_(clock) {}
 
+    // Responses leave in the order of the arrivals, but a retry can be decided before batches that arrived earlier.
+    std::uint64_t next_arrival() { return ++last_arrival_; }
     Position position_of(const Batch& batch) const;
-    // Whether a stored batch must be answered with an error, because its producer is about to retry an earlier one. After an OK, the
-    // producer would send further batches, and those would push the earlier one out of the five that a partition remembers.
+    // Whether a stored batch must be answered with an error, because its producer would see the OK while an earlier batch still has
+    // none. It would then send further batches, and those would push the earlier one out of the five that a partition remembers.
     bool must_withhold_ok(const Batch& batch) const;
     // Whether it keeps coming back whole after it was too large. Java would split it in vain until its delivery times out.
     bool defies_splitting(const Batch& batch) const;
@@ -73,11 +76,21 @@ class FailedBatches {
         bool is_retried_first(const Batch& batch) const;
     };
 
+    // The latest retry that was decided. The responses to batches that arrived before it precede its own.
+    struct DecidedRetry {
+        BatchOrigin origin;
+        std::uint64_t arrival = 0;
+    };
+
     static Key key_of(const Batch& batch);
+    bool precedes_response_to_retry(const Batch& batch) const;
+    void note_decided_retry(const Batch& batch);
     bool make_room(MonoTime now);
 
     const Clock& clock_;
     std::map<Key, Range> ranges_;
+    std::map<Key, DecidedRetry> decided_retries_;
+    std::uint64_t last_arrival_ = 0;
     MonoTime incomplete_until_;  // a failure found no room
     MonoTime next_cleanup_at_;
     bool has_lost_topic_id_ = false;

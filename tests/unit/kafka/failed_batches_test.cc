@@ -54,6 +54,26 @@ TEST_F(KafkaFailedBatches, withhold_the_ok_of_a_stored_batch_until_the_failed_on
     }
 }
 
+TEST_F(KafkaFailedBatches, withhold_an_ok_that_would_leave_before_that_of_the_retry) {
+    const auto arrive = [this](std::uint32_t number, std::int32_t partition = 0) {
+        FailedBatches::Batch batch = at(number, partition);
+        batch.arrival = failed.next_arrival();
+        return batch;
+    };
+    const FailedBatches::Batch first = arrive(1);
+    const FailedBatches::Batch in_flight = arrive(2);
+    const FailedBatches::Batch elsewhere = arrive(2, 1);
+    failed.on_failed(first);
+    failed.on_decided(arrive(1));
+    EXPECT_FALSE(failed.must_withhold_ok(elsewhere));
+    EXPECT_TRUE(failed.must_withhold_ok(in_flight));
+    failed.on_failed(in_flight);
+    const FailedBatches::Batch retry = arrive(2);
+    EXPECT_FALSE(failed.must_withhold_ok(retry));
+    failed.on_decided(retry);
+    EXPECT_FALSE(failed.must_withhold_ok(arrive(3)));
+}
+
 TEST_F(KafkaFailedBatches, do_not_hold_a_producer_that_has_dropped_one) {
     for (const std::uint32_t number : {1U, 2U, 3U})
         failed.on_failed(at(number));

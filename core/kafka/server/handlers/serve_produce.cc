@@ -163,7 +163,8 @@ class Produce {
                          body_,
                          body_->topics.size() - 1,
                          body_->topics.back().partitions.size() - 1,
-                         {topic_hash_, batch.partition, origin_of(head), head.count},
+                         {topic_hash_, batch.partition, origin_of(head), head.count,
+                          call_.failed_batches->next_arrival()},
                          head.producer_id >= 0 ? call_.failed_batches : nullptr});
     }
 

@@ -37,7 +37,7 @@ void append_first_time(ByteVector& extensions, std::uint64_t unix_ms);
 bool is_imported(const Record& record);
 
 // A leader's clock can step back. Its later records in a log then carry the latest time that it gave an earlier one, so that
-// latest_time_of never decreases within a leader epoch.
+// latest_time_of never decreases within a leader epoch. Gaps and imports do not count, since no search uses their time.
 void append_latest_time(ByteVector& extensions, std::uint64_t unix_ms);
 std::uint64_t latest_time_of(const Record& record);
 

@@ -443,6 +443,9 @@ Result<Sequence> Partition::append(const Record& record) {
     note_arrival(record, sequence, parts_.env.clock.recent());
     // Not the maximum: a step from before storage format 3 has no mark, and later marks must not pretend otherwise.
     latest_unix_ms_ = latest_time_of(record);
+    latest_stored_unix_ms_ = record.kind == RecordKind::GAP || is_imported(record)
+                                 ? latest_stored_time_in(record.leader_epoch)
+                                 : latest_unix_ms_;
     latest_event_unix_ms_ = latest_event_time_of(record);
     if (latest_time_epoch_ != record.leader_epoch) inherited_end_ = Sequence(sequence.value - 1);
     latest_time_epoch_ = record.leader_epoch;

@@ -152,6 +152,10 @@ class Partition final : public ReplicatedLog {
     std::uint64_t latest_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_unix_ms_ : 0;
     }
+    // The same for the messages that a search by time finds by that timestamp, which excludes gaps and imports.
+    std::uint64_t latest_stored_time_in(LeaderEpoch leader_epoch) const {
+        return leader_epoch == latest_time_epoch_ ? latest_stored_unix_ms_ : 0;
+    }
     // The same for event times (batch_mark.h).
     std::uint64_t latest_event_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_event_unix_ms_ : 0;
@@ -305,6 +309,7 @@ class Partition final : public ReplicatedLog {
     std::uint64_t non_idempotent_count_ = 0;
     LeaderEpoch latest_time_epoch_;
     std::uint64_t latest_unix_ms_ = 0;
+    std::uint64_t latest_stored_unix_ms_ = 0;
     std::uint64_t latest_event_unix_ms_ = 0;
     Sequence inherited_end_;
     UncommittedBatches uncommitted_batches_;  // of several records, appended as leader

@@ -201,7 +201,7 @@ Result<void> Admission::add_kafka_fields(const Partition& partition, LeaderEpoch
 
 void Admission::mark_clock_step(const Partition& partition, Record& record,
                                 ByteVector& storage) const {
-    const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
+    const std::uint64_t latest = partition.latest_stored_time_in(record.leader_epoch);
     const std::uint64_t latest_event = partition.latest_event_time_in(record.leader_epoch);
     if (record.timestamp_unix_ms >= std::max(latest, latest_event) ||
         !metadata_.catalog().features().clock_steps)

@@ -75,7 +75,7 @@ Result<Appended> Appender::append_whole(Partition& partition, Record record,
 Result<Appended> Appender::append_spanning(Partition& partition, Record record,
                                            std::uint64_t latest_event_unix_ms) const {
     ByteVector extensions(record.extensions.begin(), record.extensions.end());
-    if (const std::uint64_t latest = partition.latest_time_in(record.leader_epoch);
+    if (const std::uint64_t latest = partition.latest_stored_time_in(record.leader_epoch);
         latest > record.timestamp_unix_ms)
         append_latest_time(extensions, latest);
     // Without it a gap would count as an event of today, and a search by time would have to scan the old records after it.
@@ -90,7 +90,7 @@ Result<Appended> Appender::append_spanning(Partition& partition, Record record,
 Result<Appended> Appender::append_each(Partition& partition, Record record,
                                        std::span<const BatchMessage> messages) const {
     const ProducerSeq first_seq = record.producer_seq;
-    const std::uint64_t latest_time = partition.latest_time_in(record.leader_epoch);
+    const std::uint64_t latest_time = partition.latest_stored_time_in(record.leader_epoch);
     std::uint64_t latest_event = partition.latest_event_time_in(record.leader_epoch);
     ByteVector extensions;
     Appended appended;

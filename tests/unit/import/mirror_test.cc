@@ -116,6 +116,31 @@ TEST_F(Mirror, records_where_it_ended_at_its_promotion) {
     });
 }
 
+TEST_F(Mirror, does_not_pass_the_arrival_of_an_import_on_to_later_messages) {
+    run(1, [&] {
+        const auto set_clocks = [&](Duration offset) {
+            for (const auto& node : nodes)
+                node->clock().set_wall_offset(offset);
+        };
+        const auto first_stored_from = [&](std::uint64_t unix_ms) {
+            const client::StartPoint start{wire::Origin::TIME, unix_ms};
+            return client::locate(*fiber, context(), "m", start)->at(0).position.sequence;
+        };
+        declare(0);
+        const ByteVector batch = testing::batch_of({{1, std::nullopt, as_byte_span("old")}});
+        const ByteVector checked(batch.begin() + testing::BATCH_ATTRIBUTES_AT - 4, batch.end());
+        set_clocks(seconds(3600));
+        EXPECT_TRUE(ask(wire::AppendToMirrors{{{key, 0, 1, checked}}}).ok());
+        EXPECT_TRUE(ask(wire::PromoteMirror{key.topic_id, {1}}).ok());
+        set_clocks({});
+        const std::uint64_t before = nodes[0]->clock().wall_unix_ms();
+        EXPECT_TRUE(producer.send_async(*fiber, "m", {"", "new"}, [](const auto&) {}).ok());
+        EXPECT_TRUE(producer.flush(*fiber).ok());
+        const Sequence own = first_stored_from(before);
+        EXPECT_EQ(first_stored_from(before + 60'000), own.next());
+    });
+}
+
 TEST_F(Mirror, previews_all_that_its_size_limit_removes_after_a_restart) {
     constexpr std::uint64_t COUNT = 40;
     run(1, [&] {

@@ -229,7 +229,7 @@ void add_node(Samples& samples, const NodeStatus& node) {
     samples.add(Metric::LEADER_EPOCH, "", node.leader_epoch.value);
     samples.add(Metric::QUORUM_STATE, "", node.quorum_state);
     if (node.members) add_members(samples, *node.members);
-    if (const Standing standing = standing_of(node); standing != Standing::VOTER) {
+    if (const Standing standing = node.standing; standing != Standing::VOTER) {
         samples.add(Metric::NON_VOTER, label("reason", std::string(standing_name(standing))),
                     std::uint64_t{1});
     }

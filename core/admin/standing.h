@@ -4,14 +4,11 @@
 #include <cstdint>
 #include <string_view>
 
-#include "core/admin/stats.h"
-
 namespace mortar {
 
 // A node that is leaving still votes.
 enum class Standing : std::uint8_t { VOTER, LEARNER, JOINING, REMOVED };
 
-Standing standing_of(const NodeStatus& node);
 std::string_view standing_name(Standing standing);
 
 inline bool is_outside_cluster(Standing standing) {

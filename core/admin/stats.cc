@@ -46,7 +46,7 @@ std::string_view state_name(bool is_quarantined) {
 
 // Into an open object; nothing for a voter.
 void write_standing(JsonWriter& writer, const NodeStatus& node) {
-    const Standing standing = standing_of(node);
+    const Standing standing = node.standing;
     if (standing != Standing::VOTER) writer.key("membership").string(standing_name(standing));
 }
 
@@ -153,7 +153,7 @@ HttpAnswer answer_health(const AdminState& state, const HttpTarget& target, Name
 
 // Empty if it is ready.
 std::string why_unready(const NodeStatus& node) {
-    const Standing standing = standing_of(node);
+    const Standing standing = node.standing;
     if (is_outside_cluster(standing)) return node.trouble->detail;
     if (standing == Standing::LEARNER) return "this node is a learner, and does not vote yet";
     const bool serves = node.health == HealthStatus::HEALTHY || node.health == HealthStatus::SOFT;

@@ -43,6 +43,14 @@ std::vector<PeerConfig> peers_and_learners(const Config& config, const NodeStatu
     return peers;
 }
 
+Standing standing_of(const ReplicaStatus& replica, const NodeStatus& node) {
+    if (replica.is_removed) return Standing::REMOVED;
+    if (replica.waits_to_join) return Standing::JOINING;
+    const ClusterMember* self =
+        node.members ? node.members->membership.find(node.node_id) : nullptr;
+    return self != nullptr && !self->is_voter ? Standing::LEARNER : Standing::VOTER;
+}
+
 }  // namespace
 
 NodeStatus StatusReporter::node_status() const {
@@ -64,7 +72,8 @@ NodeStatus StatusReporter::node_status() const {
         const Result<MembershipReport> report = sources_.replica->report_members();
         status.members = report.ok() ? *report : MembershipReport{*sources_.replica->membership()};
     }
-    const bool is_outside = is_outside_cluster(standing_of(status));
+    status.standing = standing_of(replica, status);
+    const bool is_outside = is_outside_cluster(status.standing);
     if (is_outside) status.members.reset();  // they are out of date
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,

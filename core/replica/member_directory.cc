@@ -116,9 +116,19 @@ const peer::Members* MemberDirectory::excluded_by() const {
     return told != nullptr && told->membership.find(options_.self) == nullptr ? told : nullptr;
 }
 
-std::optional<Error> MemberDirectory::why_excluded() const {
+bool MemberDirectory::is_removed() const {
     const peer::Members* told = excluded_by();
-    if (told != nullptr && told->membership.was_removed(options_.self)) {
+    return told != nullptr && told->membership.was_removed(options_.self);
+}
+
+bool MemberDirectory::waits_to_join() const {
+    if (is_removed() || has_foreign_peers()) return false;
+    return excluded_by() != nullptr ||
+           (store_.is_blank() && !options_.may_found_cluster && !heard_);
+}
+
+std::optional<Error> MemberDirectory::why_excluded() const {
+    if (is_removed()) {
         return make_error(ErrorCode::INVALID_CONFIG,
                           "this node has been removed from the cluster, and only redirects "
                           "clients: stop it once `mortarmq cluster members` says that the change "
@@ -131,8 +141,7 @@ std::optional<Error> MemberDirectory::why_excluded() const {
                                       "been made, correct peers",
                                       options_.nodes.size(), store_.member_count()));
     }
-    const bool waits = store_.is_blank() && !options_.may_found_cluster && !heard_;
-    if (told == nullptr && !waits) return std::nullopt;
+    if (!waits_to_join()) return std::nullopt;
     return make_error(ErrorCode::INVALID_CONFIG,
                       "this node waits to join a cluster: if it is new, add it with `mortarmq "
                       "cluster change --add`. If the nodes of its cluster have never been changed, "

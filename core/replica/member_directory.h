@@ -31,6 +31,9 @@ class MemberDirectory {
     bool may_stand() const;
     // What a peer knows, if that is newer and leaves this node out. It was removed, or has not been added yet.
     const peer::Members* excluded_by() const;
+    bool is_removed() const;
+    // It is new, or has lost its disk and may not found a cluster.
+    bool waits_to_join() const;
     // For the operator; nothing if this node is a member.
     std::optional<Error> why_excluded() const;
 

@@ -357,8 +357,7 @@ bool ReplicaNode::is_member(NodeId node) const {
 }
 
 bool ReplicaNode::is_removed() const {
-    const peer::Members* told = members_.excluded_by();
-    return told != nullptr && told->membership.was_removed(options_.self);
+    return members_.is_removed();
 }
 
 bool ReplicaNode::can_refer_to_members() const {
@@ -544,6 +543,8 @@ ReplicaStatus ReplicaNode::status() const {
     status.is_blank = store_.is_blank();
     status.needs_repair = needs_repair();
     status.has_lost_majority = has_lost_majority_;
+    status.is_removed = members_.is_removed();
+    status.waits_to_join = members_.waits_to_join();
     status.trouble = installer_.last_error() ? installer_.last_error() : elections_.last_error();
     if (std::optional<Error> excluded = members_.why_excluded())
         status.trouble = std::move(excluded);

@@ -59,6 +59,8 @@ struct ReplicaStatus {
     std::vector<FollowerStatus> followers;
     // This node led until no majority answered it, and has heard from none since.
     bool has_lost_majority = false;
+    bool is_removed = false;
+    bool waits_to_join = false;
     // With a leader: why no other node may be stopped now. Empty if one may.
     std::string not_ready;
 };

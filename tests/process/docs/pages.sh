@@ -46,6 +46,8 @@ follow() {
         tools/*--list) run "$root/$line" ;;
         tools/mutants* | tools/mechanical-mutants*) run "$root/$line --list" ;;
         *"--shard 2/4"*) for shard in 1 2 3 4; do run "$(sed "s|2/4|$shard/4|; s|state\.2|state.$shard|" <<<"$line")"; done ;;
+        # It needs a cluster that has lost its majority, which process.member_changes_* sets up.
+        "mortarmq cluster force-leader "*--members*) run "$line --help" ;;
         "mqtt_sub "*)
             bash -c "exec $line" >heard &
             soon "grep -q 'Sending SUBACK' mosquitto.log" ;;

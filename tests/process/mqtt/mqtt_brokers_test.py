@@ -22,15 +22,12 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
+from local_broker import free_ports
+
 BIN = Path()
 PATIENCE_S = 90
 PUBACK = 4
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def is_listening(port: int) -> bool:
@@ -90,7 +87,7 @@ class Scenario(unittest.TestCase):
     def setUp(self) -> None:
         self.work = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.work)
-        self.mqtt_port, self.client_port, self.admin_port, self.health_port = (free_port() for _ in range(4))
+        self.mqtt_port, self.client_port, self.admin_port, self.health_port = free_ports(4)
         self.group_count = 0
 
     def start(self, name: str, *command: str | Path) -> "subprocess.Popen[bytes]":
@@ -126,7 +123,7 @@ class Scenario(unittest.TestCase):
 
     def start_nats(self, mqtt_settings: str = 'ack_wait: "20s"') -> None:
         (self.work / "nats.conf").write_text(
-            f'server_name: test\nlisten: "127.0.0.1:{free_port()}"\njetstream {{ store_dir: "{self.work}/nats" }}\n'
+            f'server_name: test\nlisten: "127.0.0.1:{free_ports(1)[0]}"\njetstream {{ store_dir: "{self.work}/nats" }}\n'
             f'mqtt {{ listen: "127.0.0.1:{self.mqtt_port}", {mqtt_settings} }}\n'
         )
         self.start("mqtt", system_program("nats-server"), "-c", self.work / "nats.conf")
@@ -135,7 +132,7 @@ class Scenario(unittest.TestCase):
     def start_cluster(self) -> "subprocess.Popen[bytes]":
         config = self.work / "broker.json"
         if not config.exists():
-            ports = {"listen_client": self.client_port, "listen_admin": self.admin_port, "listen_peer": free_port()}
+            ports = {"listen_client": self.client_port, "listen_admin": self.admin_port, "listen_peer": free_ports(1)[0]}
             settings = {name: f"127.0.0.1:{port}" for name, port in ports.items()}
             config.write_text(json.dumps({**settings, "data_dir": str(self.work / "data")}))
         process = self.start("cluster", BIN / "mortarmqd", "--config", config)

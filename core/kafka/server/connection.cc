@@ -26,6 +26,17 @@ bool survives_acl_changes(ApiKey key) {
     return key == ApiKey::FETCH || key == ApiKey::CREATE_ACLS || key == ApiKey::DELETE_ACLS;
 }
 
+// Keeps the transactional id whose offsets may be overdue. After a restart, a stuck client only asks for its coordinator.
+void follow_announcement(std::string& id, const Request& request, bool is_leader) {
+    const ApiKey key = request.api->key;
+    if (key == ApiKey::ADD_OFFSETS_TO_TXN) id = request.as<AddOffsetsToTxnRequest>().claim.id;
+    if (key == ApiKey::TXN_OFFSET_COMMIT || key == ApiKey::END_TXN) id.clear();
+    if (key != ApiKey::FIND_COORDINATOR || !is_leader) return;
+    const auto& asked = request.as<FindCoordinatorRequest>();
+    if (asked.key_type == FindCoordinatorRequest::KeyType::TRANSACTION && asked.keys.size() == 1)
+        id = asked.keys.front();
+}
+
 }  // namespace
 
 Connection::Connection(Node& node, const SharedWithNative& shared, RefusalLog& log,
@@ -149,7 +160,7 @@ Result<wire::FrameView> Connection::read_frame(Fiber& fiber, RequestReader& read
 }
 
 // librdkafka forgets a broker that has left the cluster, and all brokers when it has lost every connection. It then waits for its
-// old group coordinator until any of its connections changes state.
+// old group coordinator until any of its connections changes state. A node that has stopped leading cannot tell, and closes too.
 Result<wire::FrameView> Connection::read_unless_stuck(Fiber& fiber, RequestReader& reader) {
     const MonoTime deadline = node_.env.clock.recent() + ANNOUNCED_OFFSETS_PATIENCE;
     Result<wire::FrameView> frame =
@@ -158,7 +169,7 @@ Result<wire::FrameView> Connection::read_unless_stuck(Fiber& fiber, RequestReade
     if (reader.frames().in_mid_frame()) return read_frame(fiber, reader);
     const std::string id = std::exchange(announcing_id_, {});
     const Term* term = node_.terms.current();
-    if (term == nullptr || !term->transactions.awaits_offsets(id)) return read_frame(fiber, reader);
+    if (term != nullptr && !term->transactions.awaits_offsets(id)) return read_frame(fiber, reader);
     return make_error(
         ErrorCode::INVALID_ARGUMENT,
         "no offsets followed AddOffsetsToTxn: the client may need to find its coordinator again");
@@ -277,10 +288,7 @@ Result<void> Connection::serve(Fiber& fiber, const Request& request,
     dispatch(call, request);
     call_ = nullptr;
     if (revocation_ != nullptr) return make_error(ErrorCode::AUTH_FAILED, revocation_);
-    if (request.api->key == ApiKey::ADD_OFFSETS_TO_TXN)
-        announcing_id_ = request.as<AddOffsetsToTxnRequest>().claim.id;
-    if (request.api->key == ApiKey::TXN_OFFSET_COMMIT || request.api->key == ApiKey::END_TXN)
-        announcing_id_.clear();
+    follow_announcement(announcing_id_, request, node_.terms.current() != nullptr);
     if (call.member_of) member_of_ = shown_name(*call.member_of);
     if (!call.refusal.empty()) log_.warn("kafka_batch_refused", peer_, call.refusal);
     if (call.close_reason.empty()) return {};

@@ -128,7 +128,11 @@ bool TransactionCoordinator::has_refused_batch(std::string_view id) const {
 }
 
 bool TransactionCoordinator::awaits_offsets(std::string_view id) const {
-    return is_ongoing(id) && store_.entry(id).awaits_offsets;
+    if (!is_ongoing(id)) return false;
+    // The flag knows only of this term.
+    return store_.entry(id).awaits_offsets ||
+           std::ranges::any_of(store_.at(id).participants.groups,
+                               [](const auto& group) { return group.second.empty(); });
 }
 
 Code TransactionCoordinator::join(std::string_view id, PartitionKey key, Joining joining) {

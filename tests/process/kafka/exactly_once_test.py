@@ -39,7 +39,13 @@ class ExactlyOnce(ConfluentCase):
         self.assertGreater(len(self.read_topic("out", "-X", "isolation.level=read_uncommitted").split()), len(values))
 
     def test_librdkafka_new_coordinator(self):
-        """It has dropped the dead broker from its metadata, but still has it as the group's coordinator."""
+        self.send_offsets_to_a_dead_coordinator(lambda: None)
+
+    def test_librdkafka_new_coordinator_and_a_handover(self):
+        self.send_offsets_to_a_dead_coordinator(lambda: self.cluster.cli("leader", "transfer"))
+
+    def send_offsets_to_a_dead_coordinator(self, disturb):
+        """librdkafka has dropped the dead broker from its metadata, but still has it as the group's coordinator."""
         self.start(3).create_topic("t")
         producer = kafka.Producer(self.config({"transactional_id": "app", "transaction_timeout_ms": 600_000}))
         group = self.consumer().consumer_group_metadata()
@@ -57,6 +63,8 @@ class ExactlyOnce(ConfluentCase):
         commit()
         # The call ignores its timeout.
         threading.Thread(target=commit, args=[2], daemon=True).start()
+        self.wait_until(lambda: self.read_topic("t", "-X", "isolation.level=read_uncommitted") == "v\n" * 3, "the open transaction")
+        disturb()
         self.wait_until(lambda: self.cluster.cli("consume", "t") == "v\n" * 3, "the last commit")
 
     def test_java4(self):

@@ -106,6 +106,14 @@ class Coordinator(TransactionCase):
         self.assertEqual(abandoned.call("EndTxn", 4, commit=False, **producer), CLOSED)
         self.assertEqual(self.ask("EndTxn", 4, commit=True, **producer)["error"], "NONE")
 
+    def test_a_client_that_owes_offsets_after_a_restart_loses_its_idle_connection(self):
+        self.start_with_topics()
+        self.assertEqual(self.ask("AddOffsetsToTxn", group="g", **self.init())["error"], "NONE")
+        self.restart()
+        self.init("other")
+        self.assertEqual(self.ask("FindCoordinator", 3, key="app", key_type=1)["error"], "NONE")
+        self.assertEqual(self.client.read_frame(), CLOSED)
+
     def test_a_token_cannot_fence_another_application(self):
         self.start_with_topics(needs_token=True)
         self.client = self.connect(self.token("owner", "--publish", "x"))

@@ -70,7 +70,7 @@ class Connection {
     std::shared_ptr<FailedBatches> failed_batches_;  // shared with the commits that it waits for
     FetchSession fetch_session_;
     ReadAhead read_ahead_;
-    std::string announcing_id_;  // the transactional id of the last AddOffsetsToTxn, until checked
+    std::string announcing_id_;  // a transactional id whose offsets may be overdue, until checked
     MonoTime connected_at_ = node_.env.clock.now();
     std::string member_of_;  // as shown_name gives it
     Group reading_;

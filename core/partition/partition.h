@@ -156,7 +156,7 @@ class Partition final : public ReplicatedLog {
     std::uint64_t latest_stored_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_stored_unix_ms_ : 0;
     }
-    // The same for event times (batch_mark.h).
+    // As latest_time_in, for event times (batch_mark.h).
     std::uint64_t latest_event_time_in(LeaderEpoch leader_epoch) const {
         return leader_epoch == latest_time_epoch_ ? latest_event_unix_ms_ : 0;
     }

@@ -1,6 +1,6 @@
-#!/usr/bin/env python3
+#!/usr/bin/python3
 """config_schema: tools/config.schema.json and mortarmqd --check-config give the same verdict on one key at a time, and both take
-what mortarmqd prints."""
+what mortarmqd prints. It runs with Debian's interpreter, which has Debian's jsonschema."""
 import json
 import pathlib
 import subprocess

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """hostile_web: the admin server and listen_ws under slow, idle, oversized, foreign and broken requests, all at once, in every
 second slice of time. Each gets its own refusal, nothing of them stays behind, and ordinary clients do not notice."""
-import itertools, os, pathlib, re, select, signal, socket, statistics, struct, subprocess, sys, tempfile, threading, time
+import itertools, multiprocessing, os, pathlib, re, select, signal, socket, statistics, struct, subprocess, sys, tempfile, threading, time
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 
 if len(sys.argv) != 5:
@@ -337,7 +337,7 @@ def run(broker, log, attacker):
     assert broker.wait(30) == 0, log.read_text()[-3000:]
 
 
-with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(1) as attacker:
+with tempfile.TemporaryDirectory() as folder, ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as attacker:
     attacker.submit(int).result()  # its process begins while there are no threads
     config, log = pathlib.Path(folder, "broker.json"), pathlib.Path(folder, "log")
     listeners = ", ".join(f'"listen_{door}": "127.0.0.1:0"' for door in ("client", "peer", "admin", "ws"))

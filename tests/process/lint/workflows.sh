@@ -5,14 +5,14 @@ set -euo pipefail
 
 usage() {
     echo "usage: workflows.sh SOURCE_TREE"
-    echo "Exit 1 when a workflow is wrong, 77 without python3 and its yaml module."
+    echo "Exit 1 when a workflow is wrong, 77 without Debian's python3-yaml."
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
 [ $# -eq 1 ] && [ -d "$1/.github/workflows" ] || { usage >&2; exit 2; }
 cd "$1"
-python3 -c 'import yaml' 2>/dev/null || skip "no python3 with yaml"
+/usr/bin/python3 -c 'import yaml' 2>/dev/null || skip "no python3-yaml"
 steps=$(tools/nightly --list | tr '\n' ' ')
-STEPS=$steps exec python3 - <<'PY'
+STEPS=$steps exec /usr/bin/python3 - <<'PY'
 import glob, os, re, subprocess, sys, yaml
 
 wrong = []

@@ -20,8 +20,6 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import yaml
-
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from relay import Relay
 
@@ -193,6 +191,12 @@ def run_services(image: Image, services: dict[str, Any]) -> None:
     stop(broker)
 
 
+def services_in(compose_yaml: str) -> dict[str, Any]:
+    """Parses with Debian's interpreter, which has the YAML library that docker-compose uses."""
+    to_json = "import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)"
+    return dict(json.loads(run("/usr/bin/python3", "-c", to_json, input=compose_yaml).stdout)["services"])
+
+
 def documented_services(build: pathlib.Path, work: pathlib.Path) -> dict[str, Any]:
     """Runs the documented commands that come before the engine's, and returns what compose makes of the files."""
     block = (SOURCE / "docs/containers.md").read_text().split("## Three nodes")[1].split("```sh\n")[1]
@@ -201,7 +205,7 @@ def documented_services(build: pathlib.Path, work: pathlib.Path) -> dict[str, An
     done = run("bash", "-ec", f"{{ {commands} }} >&2; docker-compose --profile cli config", cwd=work,
                env=os.environ | {"PATH": f"{build}/bin:{os.environ['PATH']}"})
     for_tests = run("docker-compose", "-f", CONTAINER / "compose.test.yaml", "config")
-    return dict(yaml.safe_load(done.stdout)["services"] | yaml.safe_load(for_tests.stdout)["services"])
+    return services_in(done.stdout) | services_in(for_tests.stdout)
 
 
 def main() -> int:

@@ -1,12 +1,20 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 project(mortarmq VERSION 0.5.0 LANGUAGES C CXX)
+
+if((CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+   OR (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22))
+  message(FATAL_ERROR "MortarMQ needs GCC 16 or Clang 22, but ${CMAKE_CXX_COMPILER} has version ${CMAKE_CXX_COMPILER_VERSION}. "
+    "Name another compiler in CXX, and configure again with --fresh.")
+endif()
+# There are no modules, and CMake does not put a file that it scans for them into a unity build.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 
 if(NOT PROJECT_IS_TOP_LEVEL)
   include(io-real/subproject.cmake)
   return()
 endif()
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
@@ -37,7 +45,7 @@ find_package(spdlog CONFIG REQUIRED)
 find_package(nlohmann_json CONFIG REQUIRED)
 find_package(CLI11 CONFIG REQUIRED)
 find_package(roaring CONFIG REQUIRED)
-find_package(Boost 1.74 REQUIRED COMPONENTS context)
+find_package(Boost 1.74 CONFIG REQUIRED COMPONENTS context)
 find_package(Threads REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(ISAL REQUIRED IMPORTED_TARGET libisal)
@@ -65,16 +73,6 @@ target_compile_options(mortar_flags INTERFACE
   $<$<BOOL:${MORTAR_WERROR}>:-Werror> -fstack-clash-protection -fno-omit-frame-pointer
   -ffile-prefix-map=${CMAKE_SOURCE_DIR}/=)
 target_link_options(mortar_flags INTERFACE -Wl,-z,now)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  # GCC bug 105651: optimised std::string concatenation is reported as overlapping copies.
-  # The same compiler sees overflows in correct inlined vector code.
-  target_compile_options(mortar_flags INTERFACE
-    -Wno-restrict -Wno-stringop-overflow -Wno-stringop-overread -Wno-array-bounds)
-  if(MORTAR_ASAN)
-    # Instrumented code hides initialisations from this warning, in the library's own headers too.
-    target_compile_options(mortar_flags INTERFACE -Wno-maybe-uninitialized)
-  endif()
-endif()
 if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT MORTAR_ASAN AND NOT MORTAR_FUZZ)
   # A frame larger than the guard page could jump over it.
   target_compile_options(mortar_flags INTERFACE -Wframe-larger-than=8192)

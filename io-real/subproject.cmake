@@ -2,7 +2,7 @@
 # install rules, and changes no setting of the including project.
 find_package(fmt CONFIG REQUIRED)
 find_package(spdlog CONFIG REQUIRED)
-find_package(Boost 1.74 REQUIRED COMPONENTS context)
+find_package(Boost 1.74 CONFIG REQUIRED COMPONENTS context)
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
 find_package(PkgConfig REQUIRED)
@@ -29,7 +29,7 @@ endforeach()
 set_source_files_properties(core/base/assert.cc core/base/hash.cc core/env/fiber.cc io-real/name_server.cc
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 set_target_properties(mortarmq_client PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP POSITION_INDEPENDENT_CODE ON
-  CXX_STANDARD 20 CXX_STANDARD_REQUIRED ON)
+  CXX_STANDARD 23 CXX_STANDARD_REQUIRED ON)
 
 configure_file(io-real/client.h include/mortarmq/client.h COPYONLY)
 target_include_directories(mortarmq_client INTERFACE ${PROJECT_BINARY_DIR}/include PRIVATE ${PROJECT_SOURCE_DIR})

@@ -289,8 +289,7 @@ bool FollowerInstaller::may_use_reserve_soon() const {
 
 // The marks also name the logs that were postponed before a restart.
 void FollowerInstaller::resume_backlog(const peer::Install& install) {
-    backlog_.reset();
-    if (repair_.excluded().empty()) return;
+    if (repair_.excluded().empty()) return backlog_.reset();
     const BacklogEstimate& estimate = backlog_.emplace(install);
     for (const PartitionKey key : repair_.excluded()) {
         const ReplicatedLog* log = logs_.find(key);

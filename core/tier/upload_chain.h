@@ -26,9 +26,9 @@ class UploadChain {
     struct Context {
         TierParts& parts;
         const ObjectOwnership& ownership;
-        UploadSerials serials = {};
         SpareBuffers buffers{parts.node.memory()};
         Event changed = {};  // an object was built, or an upload ended
+        UploadSerials serials = {};
     };
 
     UploadChain(Context& context, PartitionKey key) : context_(context), key_(key) {}

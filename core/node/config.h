@@ -1,5 +1,5 @@
 // config: the keys: read strictly, checked, printed. Only log_level changes while the broker runs.
-// Shape:    one table of keys (config.cc) drives reading, messages, printing, the page in docs/ and the schema for editors.
+// Shape:    one table of keys (config_keys.cc) drives reading, messages, printing, the page in docs/ and the schema for editors.
 //           Config holds effective values: peers and leader_priority are filled in.
 // Units:    *_ms, *_bytes; addresses are host:port, IPv6 in brackets.
 // Errors:   INVALID_CONFIG; the detail names key, value and what is allowed, one line.

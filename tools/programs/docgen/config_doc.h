@@ -40,7 +40,7 @@ inline std::string render_config_schema() {
 inline std::string render_config_doc() {
     std::string text = R"DOC(# Configuration
 
-Generated from the table in `core/node/config.cc` by `config_doc > docs/configuration.md`; do not edit.
+Generated from the table in `core/node/config_keys.cc` by `config_doc > docs/configuration.md`; do not edit.
 
 `mortarmqd --config FILE` reads one JSON file at startup, and refuses to start if the file has an unknown key or an invalid value.
 Omitted keys take their defaults. To change a setting, edit the file and restart the node; the log level, the client tokens and the certificates can be

@@ -505,6 +505,8 @@ void Broker::build_replica() {
         replica.disk = std::bind_front(&DiskMonitor::report, parts.monitor.get());
         replica.sample_space = std::bind_front(&DiskMonitor::sample_soon, parts.monitor.get());
     }
+    if (parts.tier != nullptr)
+        replica.store_access = std::bind_front(&TierNode::access, parts.tier.get());
     if (parts.converter != nullptr)
         replica.await_format =
             std::bind_front(&FormatConverter::await_format, parts.converter.get());

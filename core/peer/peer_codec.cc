@@ -299,6 +299,7 @@ void fields(V& v, Of<V, HeartbeatOk>& m) {
         v.value("probe_bytes", report.probe_bytes);
         v.value("probe_ms", report.probe_ms);
         v.one_of("resignation", report.resignation, Resignation::SLOW_LINK);
+        v.one_of("store_access", report.store_access, StoreAccess::LOST);
     });
     if (!m.report) return;
     v.tail(m.missing_bytes, [&v](Of<V, std::uint64_t>& bytes) { v.value("missing_bytes", bytes); });

@@ -235,6 +235,8 @@ struct DiskReport {
 };
 // Why a node has recently given up its leadership, if leader_priority must not undo that.
 enum class Resignation : std::uint8_t { NONE = 0, REQUESTED = 1, SLOW_LINK = 2 };
+// Whether a node can read the cluster's object store. WORKS and LOST have held for a while.
+enum class StoreAccess : std::uint8_t { UNKNOWN = 0, WORKS = 1, FAILING = 2, LOST = 3 };
 struct FollowerReport {
     // From the leader on lane BULK, in both directions. It starts again with each connection.
     std::uint64_t received_bytes = 0;
@@ -242,6 +244,7 @@ struct FollowerReport {
     std::uint32_t probe_bytes = 0;
     std::uint32_t probe_ms = 0;
     Resignation resignation = Resignation::NONE;
+    StoreAccess store_access = StoreAccess::UNKNOWN;
 };
 struct HeartbeatOk {
     LeaderEpoch leader_epoch;  // of the heartbeat

@@ -182,6 +182,7 @@ Result<void> Acceptor::on_heartbeat(Fiber& fiber, peer::PeerChannel& channel,
     if (heartbeat.report) {
         response.report = prober_.on_heartbeat(leader, *heartbeat.report);
         response.report->resignation = elections_.resignation();
+        if (options_.store_access) response.report->store_access = options_.store_access();
         if (!options_.is_voter(options_.self)) response.missing_bytes = missing_bytes_();
     }
     channel.send_message(response);

@@ -217,6 +217,11 @@ Result<void> LeaderRole::hand_over(Fiber& fiber, std::optional<NodeId> successor
     const std::string_view trouble = disks_.trouble_of(options_.self);
     MORTAR_SOMETIMES(!trouble.empty(), "node: hands over because of its disk");
     if (!trouble.empty()) env_.log.warn("leader_disk_unwell", {{"disk", std::string(trouble)}});
+    if (successor && succession_.has_better_store_access(*successor)) {
+        MORTAR_SOMETIMES(true, "object storage: a leader without access hands over");
+        env_.log.warn("leader_lacks_object_store",
+                      {{"successor", std::to_string(successor->value)}});
+    }
     if (successor && successor == transferred_to_)
         elections_.on_resigned(peer::Resignation::REQUESTED);
     enter(Phase::DRAINING);
@@ -566,7 +571,7 @@ void LeaderRole::on_heartbeat_ok(NodeId node, const peer::HeartbeatOk& response)
     }
     const peer::FollowerReport report = response.report.value_or(peer::FollowerReport{});
     slow_link_.on_report(node, report, now);
-    succession_.on_report(node, report.resignation);
+    succession_.on_report(node, report);
 }
 
 void LeaderRole::on_installed(NodeId node, const peer::Installed& installed) {

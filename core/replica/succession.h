@@ -1,5 +1,5 @@
-// Succession decides which follower should take over from this leader, and when: on request, because of this node's disk, or
-// because of leader_priority. It affects availability only.
+// Succession decides which follower should take over from this leader, and when: on request, because of this node's disk or
+// its access to the object store, or because of leader_priority. It affects availability only.
 #pragma once
 
 #include <map>
@@ -25,9 +25,11 @@ class Succession {
         : clock_(clock), options_(options), replication_(replication), disks_(disks) {}
 
     void request(NodeId successor);
+    void on_report(NodeId node, const peer::FollowerReport& report) { reports_[node] = report; }
     // While a follower reports a resignation, leader_priority moves nothing.
-    void on_report(NodeId node, peer::Resignation resignation) { resigned_[node] = resignation; }
     bool has_resigned_follower(peer::Resignation reason) const;
+    // Whether this node has lost the object store and that follower has not.
+    bool has_better_store_access(NodeId follower) const;
 
     // For a leader that must go. Nothing if no follower is in sync.
     std::optional<NodeId> best_successor() const;
@@ -37,6 +39,9 @@ class Succession {
   private:
     template <class Filter>
     std::optional<NodeId> best_in_sync(Filter is_eligible) const;
+    peer::StoreAccess store_access_of(NodeId node) const;
+    // Whether the follower cannot read the object store although this node can.
+    bool has_worse_store_access(NodeId follower) const;
 
     const Clock& clock_;
     const ReplicaOptions& options_;
@@ -44,7 +49,7 @@ class Succession {
     const DiskRanking& disks_;
     std::optional<NodeId> requested_successor_;
     MonoTime requested_until_{};
-    std::map<NodeId, peer::Resignation> resigned_;
+    std::map<NodeId, peer::FollowerReport> reports_;
 };
 
 }  // namespace mortar

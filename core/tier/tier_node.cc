@@ -45,9 +45,13 @@ void TierNode::run(Fiber& fiber) {
     do {
         follow_catalog();
         const std::uint64_t store_id = metadata_.catalog().store().store_id;
-        if (store_ != nullptr && is_store_needed_ && store_id != 0 &&
-            (std::exchange(asked_id, store_id) != store_id || env_.clock.now() >= check_at)) {
+        if (!is_store_needed_ || store_id == 0) {
+            access_.on_checked(std::nullopt, env_.clock.now());
+        } else if (store_ == nullptr) {
+            access_.on_checked(false, env_.clock.now());
+        } else if (std::exchange(asked_id, store_id) != store_id || env_.clock.now() >= check_at) {
             const bool matches = check_store(fiber).ok();
+            access_.on_checked(matches, env_.clock.now());
             if (matches) backoff.reset();
             check_at = deadline_after(
                 env_.clock, matches ? options().ownership_interval : backoff.next(options(), rng));

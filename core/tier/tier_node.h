@@ -14,6 +14,7 @@
 #include "core/fiber/quota.h"
 #include "core/meta/metadata_log.h"
 #include "core/tier/metered_store.h"
+#include "core/tier/store_access_watch.h"
 #include "core/tier/tier_options.h"
 
 namespace mortar {
@@ -49,6 +50,7 @@ class TierNode {
     Event& store_needed() { return store_needed_; }
 
     StoreMatch match() const;
+    peer::StoreAccess access() const { return access_.access(env_.clock.now()); }
     // Asks the store now. INVALID_CONFIG with the operator's sentence unless it matches, and the errors of ObjectStore.
     Result<void> check_store(Fiber& fiber);
     // Without the leader's part.
@@ -65,6 +67,7 @@ class TierNode {
     MeteredStore* store_;
     Settings settings_;
     std::shared_ptr<Quota> upload_memory_;
+    StoreAccessWatch access_{settings_.options};
     MutationId followed_;  // topics_ reflects all mutations up to it
     MutationId weighed_;   // and is_store_needed_
     std::set<TopicId> topics_;

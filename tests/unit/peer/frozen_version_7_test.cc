@@ -44,7 +44,7 @@ Frames current_frames() {
                     .installed_epoch = term,
                     .disk = DiskReport{true, false, 7},
                     .needs_repair = true,
-                    .report = FollowerReport{1000, 4096, 12, Resignation::SLOW_LINK},
+                    .report = FollowerReport{1000, 4096, 12, Resignation::SLOW_LINK, StoreAccess::LOST},
                     .missing_bytes = 500});
     add(PromiseGiven{term,
                      LeaderEpoch(8),

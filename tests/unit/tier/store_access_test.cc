@@ -1,0 +1,72 @@
+// Which node leads when some nodes cannot use the object store.
+#include "tests/unit/tier/tier_cluster.h"
+
+namespace mortar::tier_test {
+namespace {
+
+class StoreAccess : public TierTest {
+  protected:
+    void SetUp() override {
+        begin();
+        cluster.publish(200);
+        ASSERT_TRUE(cluster.drain());
+        world.run_for(seconds(10));
+        ASSERT_EQ(cluster.leader(), 0u);
+    }
+    void set_outage(std::size_t node, sim::StoreOutage outage) {
+        cluster.nodes[node]->store()->set_outage(outage);
+    }
+    LeaderEpoch term() { return cluster.brokers[cluster.leader()]->office_held()->leader_epoch; }
+};
+
+TEST_F(StoreAccess, a_leader_that_alone_lacks_it_hands_over_until_it_is_back) {
+    for (const sim::StoreOutage outage :
+         {sim::StoreOutage::DENIES, sim::StoreOutage::REFUSES, sim::StoreOutage::HANGS}) {
+        set_outage(0, outage);
+        set_outage(1, outage);
+        ASSERT_TRUE(run_until([&] { return cluster.leader() == 2; }, seconds(10)));
+        const LeaderEpoch taken_over = term();
+        cluster.publish(200);
+        EXPECT_TRUE(cluster.drain());
+        cluster.expect_readable();
+        // Both others have priority.
+        world.run_for(PREFERRED_LEADER_WAIT * 2);
+        EXPECT_EQ(term(), taken_over);
+        cluster.set_outage(sim::StoreOutage::NONE);
+        ASSERT_TRUE(run_until([&] { return cluster.leader() == 0; }));
+        world.run_for(seconds(10));
+    }
+    EXPECT_EQ(count_lines("leader_lacks_object_store"), 3);
+}
+
+TEST_F(StoreAccess, a_leader_without_the_right_store_hands_over) {
+    const auto other = std::make_shared<sim::SimBucket>();
+    for (const auto& wrong : {other, decltype(other)()}) {
+        for (std::size_t node = 0; node < 3; ++node)
+            cluster.kill(node);
+        cluster.set_bucket(0, wrong);
+        cluster.start_all();
+        ASSERT_EQ(cluster.leader(), 0u);
+        cluster.publish(200);
+        EXPECT_TRUE(cluster.drain());
+        EXPECT_EQ(cluster.leader(), 1u);
+        cluster.expect_readable();
+    }
+}
+
+TEST_F(StoreAccess, an_outage_for_all_nodes_moves_nothing) {
+    const LeaderEpoch before = term();
+    for (const sim::StoreOutage outage : {sim::StoreOutage::REFUSES, sim::StoreOutage::HANGS}) {
+        // The nodes notice its start and its end at different times.
+        for (std::int64_t i = 1; i <= 12; ++i) {
+            cluster.set_outage(outage);
+            world.run_for(milliseconds(1130 * i));
+            cluster.set_outage(sim::StoreOutage::NONE);
+            world.run_for(milliseconds(730 * i));
+        }
+    }
+    EXPECT_EQ(term(), before);
+}
+
+}  // namespace
+}  // namespace mortar::tier_test

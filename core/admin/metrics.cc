@@ -145,7 +145,7 @@ const std::array<MetricInfo, METRIC_COUNT> METRICS{{
     {"mortarmq_object_store_mismatch", "gauge",
      "1 if this node has no object store, or not the one with the cluster's objects, else 0."},
     {"mortarmq_object_store_bad_object", "gauge",
-     "1 if this node's reads have lately found an object missing or corrupt, else 0."},
+     "1 if this node has lately found an object missing or corrupt, else 0."},
     {"mortarmq_object_store_contested", "gauge",
      "1 if a copy of this cluster has used the same objects, so that none is deleted, else 0."},
     {"mortarmq_object_store_unadopted", "gauge",

@@ -32,6 +32,9 @@ std::shared_ptr<const ObjectStoreReport> survey_object_store(const StatusSources
     const auto report = std::make_shared<ObjectStoreReport>();
     report->tier = std::move(tier);
     report->cold = std::move(cold);
+    const std::optional<TierLeaderStatus>& leader = report->tier.leader;
+    if (!report->cold.fault && leader && !leader->missing_object.empty())
+        report->cold.fault = make_error(ErrorCode::OBJECT_MISSING, leader->missing_object);
     add_store_sizes(sources, *report);
     const MonoTime now = sources.clock.now();
     const std::optional<MonoTime> since = report->tier.traffic.failing_since;

@@ -12,8 +12,9 @@ namespace {
 // In ownership intervals. A running copy answers a claim within one, and the time of its requests.
 constexpr std::int64_t UNANSWERED_INTERVALS = 3;
 constexpr std::int64_t CONFIRMED_INTERVALS = 2;
-// A copy that is older than a claim is recognized even while the original is down.
-constexpr std::int64_t RENEWAL_INTERVALS = 5;
+// A copy that is older than a claim is recognized even while the original is down, so a claim follows each upload within
+// this part of an interval.
+constexpr std::int64_t RENEWAL_PART = 6;
 // A directory has one claim for each running cluster, and a few that are about to go.
 constexpr std::size_t LISTED_CLAIM_COUNT_MAX = 1000;
 
@@ -32,18 +33,30 @@ bool is_own_claim(const StoreOwnership& known, const StoreClaim& claim) {
 
 void ObjectOwnership::run(Fiber& fiber) {
     StoreBackoff backoff;
+    MonoTime check_at;
     while (true) {
         Duration pause = parts_.options().interval;
-        if (parts_.env.objects != nullptr && parts_.uses_store()) {
+        if (parts_.env.objects != nullptr && parts_.uses_store() &&
+            (parts_.env.clock.now() >= check_at || is_renewal_due())) {
             const Result<void> checked = check(fiber);
             if (checked.is(ErrorCode::CANCELLED)) return;
             obstacle_ = checked.ok() ? "" : checked.error().to_string();
-            if (checked.ok()) backoff.reset();
-            pause = checked.ok() ? parts_.options().ownership_interval
-                                 : backoff.next(parts_.options(), parts_.rng);
+            if (checked.ok()) {
+                backoff.reset();
+                check_at = deadline_after(parts_.env.clock, parts_.options().ownership_interval);
+            } else {
+                check_at = MonoTime();
+                pause = backoff.next(parts_.options(), parts_.rng);
+            }
         }
         if (!parts_.pause(fiber, pause).ok()) return;
     }
+}
+
+bool ObjectOwnership::is_renewal_due() const {
+    return parts_.stats.uploaded_count > renewed_after_count_ &&
+           parts_.env.clock.now() - renewed_at_ >=
+               parts_.options().ownership_interval / RENEWAL_PART;
 }
 
 bool ObjectOwnership::may_upload() const {
@@ -96,11 +109,8 @@ Result<void> ObjectOwnership::check_locked(Fiber& fiber) {
         alone_since_ = NEVER;
     }
     const bool is_new_contest = !listing.rivals.empty() && !known().is_contested;
-    const bool is_renewal_due =
-        parts_.stats.uploaded_count > renewed_after_count_ &&
-        began_at - renewed_at_ >= parts_.options().ownership_interval * RENEWAL_INTERVALS;
     // After a renewal that failed half way, a copy may not have been answered.
-    if (listing.lacks_current || is_new_contest || is_renewal_due ||
+    if (listing.lacks_current || is_new_contest || is_renewal_due() ||
         *current_ != known().claims.back())
         MORTAR_TRY(renew(fiber, listing));
     if (listing.rivals.empty()) alone_since_ = std::min(alone_since_, parts_.env.clock.now());
@@ -203,6 +213,7 @@ Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
 
 Result<void> ObjectOwnership::renew(Fiber& fiber, const Listing& listing) {
     const bool was_contested = known().is_contested;
+    const std::uint64_t uploaded_count = parts_.stats.uploaded_count;
     StoreClaim claim{listing.highest_number + 1, parts_.rng.next()};
     MORTAR_TRY(commit(fiber, [&](StoreOwnership& next) {
         if (!next.claims.empty())
@@ -227,7 +238,7 @@ Result<void> ObjectOwnership::renew(Fiber& fiber, const Listing& listing) {
     }
     current_ = claim;
     renewed_at_ = parts_.env.clock.now();
-    renewed_after_count_ = parts_.stats.uploaded_count;
+    renewed_after_count_ = uploaded_count;
     const Result<void> removed = remove_all(fiber, replaced);
     return removed.is(ErrorCode::CANCELLED) ? removed : Result<void>();
 }

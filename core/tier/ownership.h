@@ -48,6 +48,7 @@ class ObjectOwnership {
 
     const StoreOwnership& known() const { return parts_.catalog().store(); }
     std::vector<ObjectOwner> directories(bool with_unadopted) const;
+    bool is_renewal_due() const;
     Result<void> check_locked(Fiber& fiber);
     Result<void> find_store(Fiber& fiber);
     Result<void> write_marker(Fiber& fiber, std::uint64_t store_id);

@@ -15,6 +15,7 @@ void TierService::start(Group& fibers) {
         tasks.spawn("tier.advance", [this](Fiber& own) { advancer_.run(own); });
         tasks.spawn("tier.expire", [this](Fiber& own) { deleter_.run(own); });
         tasks.spawn("tier.sweep", [this](Fiber& own) { sweeper_.run(own); });
+        tasks.spawn("tier.audit", [this](Fiber& own) { auditor_.run(own); });
         if (!tasks.join(fiber).ok()) tasks.cancel_and_join(fiber);
     });
 }

@@ -1,12 +1,14 @@
 // TierService moves the old records of tiered topics to the object store, for one term of a leader (docs/architecture.md).
 // Shape:    the Uploader sends objects and appends their index records. The Advancer puts those to use and moves the local start.
 //           The ObjectDeleter and the ObjectSweeper remove objects, as far as ObjectOwnership allows.
+//           The ObjectAuditor reports an object that the store lacks.
 //           Until the cluster first uses a store, it has one fiber, which waits.
 // Errors:   adopt: INVALID_CONFIG if the leader has no store or the wrong one, and those of ObjectStore and MetadataLog::propose.
 // Suspends: adopt. Nothing else that a leader does waits for the store.
 #pragma once
 
 #include "core/tier/advancer.h"
+#include "core/tier/object_auditor.h"
 #include "core/tier/object_sweeper.h"
 
 namespace mortar {
@@ -32,6 +34,7 @@ class TierService {
     ObjectDeleter deleter_{parts_, ownership_};
     Advancer advancer_{parts_, ownership_, uploader_, deleter_};
     ObjectSweeper sweeper_{parts_, ownership_, uploader_.serials()};
+    ObjectAuditor auditor_{parts_, ownership_};
 };
 
 }  // namespace mortar

@@ -63,13 +63,15 @@ struct TierLeaderStatus {
     std::uint64_t backlog_bytes = 0;  // the sum over all partitions
     std::uint64_t overdue_bytes = 0;
     std::uint64_t failing_partition_count = 0;
-    std::string upload_error = {};  // of one of those
+    std::string upload_error = {};    // of one of those
+    std::string missing_object = {};  // a sentence for the operator, if the last audit found one
     // In this term.
     std::uint64_t uploaded_count = 0;
     std::uint64_t uploaded_bytes = 0;
     std::uint64_t deleted_count = 0;  // after their expiry
     std::uint64_t swept_count = 0;    // that no index named
     std::uint64_t sweep_count = 0;    // complete listings
+    std::uint64_t audit_count = 0;
 };
 
 struct TierStatus {

@@ -294,7 +294,7 @@ mortarmq_loop_longest_turn_cpu_seconds 0.000
 # TYPE mortarmq_object_store_disk_full_in_seconds gauge
 # HELP mortarmq_object_store_mismatch 1 if this node has no object store, or not the one with the cluster's objects, else 0.
 # TYPE mortarmq_object_store_mismatch gauge
-# HELP mortarmq_object_store_bad_object 1 if this node's reads have lately found an object missing or corrupt, else 0.
+# HELP mortarmq_object_store_bad_object 1 if this node has lately found an object missing or corrupt, else 0.
 # TYPE mortarmq_object_store_bad_object gauge
 # HELP mortarmq_object_store_contested 1 if a copy of this cluster has used the same objects, so that none is deleted, else 0.
 # TYPE mortarmq_object_store_contested gauge

@@ -205,6 +205,25 @@ TEST_F(Copies, an_old_clone_deletes_nothing_while_its_original_is_down) {
     cluster.expect_readable();
 }
 
+TEST_F(Copies, a_snapshot_is_recognized_if_its_original_went_on_for_a_part_of_an_interval) {
+    constexpr Duration INTERVAL = seconds(60);
+    cluster.adjust = [&](BrokerOptions& options) { options.tier.ownership_interval = INTERVAL; };
+    cluster.kill(0);
+    cluster.start(0);
+    ASSERT_TRUE(run_until([&] { return ownership(cluster) == OwnershipState::PENDING; }));
+    clone();
+    cluster.publish(300);
+    ASSERT_TRUE(run_until([&] { return cluster.tier().local_after.value > 300; }));
+    world.run_for(INTERVAL / 6 + seconds(1));
+    cluster.kill(0);
+    copy.start_all();
+    world.run_for(DELETE_DELAY * 3);
+    EXPECT_EQ(ownership(copy), OwnershipState::CONTESTED);
+    copy.kill(0);
+    cluster.start(0);
+    cluster.expect_readable();
+}
+
 TEST_F(Copies, a_recent_snapshot_that_is_started_by_mistake_sweeps_nothing_within_the_delay) {
     cluster.adjust = [](BrokerOptions& options) { options.tier.ownership_interval = seconds(600); };
     cluster.kill(0);

@@ -1,0 +1,42 @@
+// ObjectAuditor looks for an object that an index names and the store lacks, for one term of a leader. So an operator hears of
+// an outdated or incomplete copy of the store, or of a rule that expires objects, before a reader needs them.
+// Shape:    it compares listings with the index logs when the term begins, and then as often as objects are swept. It stops at
+//           the first missing object, and begins again once that is back or has expired. It changes nothing.
+// Suspends: run.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "core/tier/index_reading.h"
+#include "core/tier/ownership.h"
+
+namespace mortar {
+
+class ObjectAuditor {
+  public:
+    ObjectAuditor(TierParts& parts, const ObjectOwnership& ownership)
+        : parts_(parts), ownership_(ownership) {}
+
+    // Until the term ends.
+    void run(Fiber& fiber);
+
+  private:
+    struct Object {
+        PartitionKey key;
+        IndexRecord record;
+    };
+
+    Result<std::optional<Object>> find_missing(Fiber& fiber);
+    Result<std::optional<Object>> find_missing(Fiber& fiber, PartitionKey key);
+    // False also if the object has expired.
+    Result<bool> is_missing(Fiber& fiber, const Object& object);
+    // Null unless the partition has objects that readers may need.
+    const PartitionTier* find_state(PartitionKey key) const;
+    void report(const std::optional<Object>& missing);
+
+    TierParts& parts_;
+    const ObjectOwnership& ownership_;
+};
+
+}  // namespace mortar

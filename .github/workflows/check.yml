@@ -25,7 +25,7 @@ jobs:
       options: --privileged  # else the tests with namespaces, a chroot or a loop device skip
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # process.rolling_upgrade builds the first release
       - uses: ./.github/actions/prepare
@@ -33,7 +33,7 @@ jobs:
           preset: release-and-asan
           packages: --test
       - run: tools/test --all
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: tests
@@ -45,15 +45,14 @@ jobs:
     container: buildpack-deps:bookworm
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # tools/check follows renames since the first release
       - uses: ./.github/actions/prepare
         with:
           preset: lint
           packages: --lint
-      # This image has neither micromamba nor npm; .ci/run runs these three checks as well.
-      - run: tools/check --skip ruff --skip actionlint --skip eslint
+      - run: tools/check
 
   sweep:
     strategy:
@@ -65,7 +64,7 @@ jobs:
     container: buildpack-deps:bookworm
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
       - run: cmake --preset release && cmake --build --preset release --target sim
       - name: ten minutes of fresh seeds
@@ -80,7 +79,7 @@ jobs:
       - name: summary
         if: always()
         run: (echo '```'; cat sweep.txt; echo '```') >>"$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: sweep-${{ matrix.world }}

@@ -47,14 +47,14 @@ jobs:
     container: buildpack-deps:bookworm
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
       - env:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}
           SHARD: ${{ matrix.shard }}
         run: tools/nightly --date "$DATE" --only "$STEP" --shard "$SHARD/4"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: ${{ matrix.step }}-${{ matrix.shard }}
@@ -72,9 +72,9 @@ jobs:
     container: buildpack-deps:bookworm
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           pattern: ${{ matrix.step }}-*
           path: shards
@@ -92,7 +92,7 @@ jobs:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}
         run: (echo '```'; cat "build/nightly/$DATE/$STEP.log"; echo '```') >>"$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: judged-${{ matrix.step }}
@@ -111,14 +111,10 @@ jobs:
       options: --privileged
     timeout-minutes: 350
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - uses: ./.github/actions/prepare
         with:
           packages: ${{ matrix.step == 'determinism' && '--all' || matrix.step == 'fuzz' && '--all' || matrix.step == 'mqttbridge' && '--test' || matrix.step == 'rehearsal' && '--test' || '' }}
-      - uses: actions/setup-go@v5
-        if: matrix.step == 'rehearsal'
-        with:
-          go-version-file: tests/process/kafka/clients/go/go.mod
       - env:
           DATE: ${{ needs.date.outputs.date }}
           STEP: ${{ matrix.step }}
@@ -126,7 +122,7 @@ jobs:
       - name: report
         if: always()
         run: cat build/nightly/*/report.md >>"$GITHUB_STEP_SUMMARY"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: ${{ matrix.step }}
@@ -137,6 +133,6 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: sudo apt-get update -qq && sudo apt-get install -y -qq debootstrap debian-archive-keyring
       - run: sudo tools/debian13

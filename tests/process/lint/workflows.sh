@@ -26,7 +26,7 @@ def check_steps(where, steps):
         if uses.startswith("./"):
             check(os.path.exists(uses + "/action.yml"), where, f"{uses} is not in the tree")
         elif uses:
-            check(re.fullmatch(r"actions/[\w-]+@v\d+", uses), where, f"{uses} is not pinned by its major version")
+            check(re.fullmatch(r"(actions/[\w-]+|mamba-org/setup-micromamba)@v\d+", uses), where, f"{uses} is not pinned by its major version")
         # What others may write must not become a part of a script.
         check("${{" not in run, where, f"an expression in a script: hand it over in env: {run!r}")
         shell = subprocess.run(["bash", "-n"], input=run, text=True, capture_output=True)

@@ -22,7 +22,7 @@ class Console {
     sessionStorage.clear();
     location.reload();
   });
-  /** @type {Promise<Cluster> | null} */
+  /** @type {Cluster | null} */
   #cluster = null;
   #shownCount = 0;
 
@@ -49,10 +49,10 @@ class Console {
     if (turn === this.#shownCount) this.#root.replaceChildren(...content);
   }
 
-  #connect() {
+  async #connect() {
     const token = currentToken();
     const options = { addresses: this.#hosts.map(socketUrl), token, clientName: "console" };
-    return (this.#cluster ??= loadPlatform().then((platform) => new Cluster(clientSettings(options, platform), token)));
+    return (this.#cluster ??= new Cluster(clientSettings(options, loadPlatform()), token));
   }
 
   /** @param {unknown} error */
@@ -71,7 +71,7 @@ class Console {
     form.onsubmit = (event) => {
       event.preventDefault();
       sessionStorage.setItem(TOKEN_KEY, token.value.replace(/[^ -~]/g, "").trim());
-      this.#cluster?.then(({ link }) => link.close());
+      this.#cluster?.link.close();
       this.#cluster = null;
       this.show();
     };

@@ -59,7 +59,7 @@ async function readValue({ cluster, topic }, message, bytesMax) {
 /** @type {(source: Source, message: Peeked) => Promise<void>} */
 async function download(source, message) {
   const { value } = await readValue(source, message, FRAME_BYTES_MAX);
-  const href = URL.createObjectURL(new Blob([value], { type: "application/octet-stream" }));
+  const href = URL.createObjectURL(new Blob([/** @type {Uint8Array<ArrayBuffer>} */ (value)], { type: "application/octet-stream" }));
   Object.assign(make("a"), { href, download: `message-${message.partition}-${source.isKafka ? `offset-${message.sequence - 1}` : message.sequence}.bin` }).click();
   URL.revokeObjectURL(href);
 }

@@ -726,7 +726,7 @@ function checkPem(contents) {
   if (text.includes("\r") && !text.trim().includes("\n")) throw new Error("the lines of ca end in CR alone; save it with LF or CRLF line ends");
 }
 
-// Some releases of Node 22, 24 and 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
+// Some releases of Node 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
 const identityCheck = ({ net, tls, X509Certificate }) => (host, certificate) => {
   const error = tls?.checkServerIdentity(host, certificate);
   return error && net?.isIP(host) === 6 && X509Certificate && new X509Certificate(certificate.raw).checkIP(host.split("%")[0]) ? undefined : error;
@@ -825,7 +825,7 @@ class TcpTransport {
   // A reset discards what the kernel has not sent yet, which would otherwise compete with the next connection for a slow link.
   close(isReset) {
     this.#flush();
-    if (isReset && this.#isOpen && this.#tcp.resetAndDestroy && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
+    if (isReset && this.#isOpen && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
     this.#socket.destroy();
     this.#isOpen = false;
   }
@@ -891,14 +891,12 @@ class TcpTransport {
 // The WebSocket API neither shows a partly received message nor closes without the peer's help. In Node, the TCP socket below it
 // does both. The client also works if it cannot find that socket.
 
-// For the package `ws`, and the WebSocket of Node 20 and 22.
-function socketBelow(webSocket) {
-  const response = Object.getOwnPropertySymbols(webSocket).find((symbol) => symbol.description === "response");
-  const socket = webSocket._socket ?? (response && webSocket[response]?.socket);
+// For the package `ws`.
+function socketBelow({ _socket: socket }) {
   return typeof socket?.destroy === "function" && typeof socket.bytesRead === "number" ? socket : undefined;
 }
 
-// For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
+// For Node's own WebSocket, which names its local address just after the open event. Returns a function that
 // ends the watch. That WebSocket's error event has no cause, so onFailed gets it from here.
 function watchForSocket(diagnostics, webSocket, onFound, onFailed) {
   const sockets = [];
@@ -931,7 +929,7 @@ class WebSocketTransport {
     let cause;
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
-    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
+    if (diagnostics) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
     webSocket.onopen = () => {
       this.#socket ??= socketBelow(webSocket);
       setTimeout(this.#endWatch);
@@ -954,7 +952,7 @@ class WebSocketTransport {
 
   send(frame) {
     this.#writtenBytes += frame.length;
-    this.#webSocket.send(frame);
+    this.#webSocket.send((frame));
   }
 
   close() {
@@ -1851,8 +1849,9 @@ function retentionFields(changes) {
   return names.map((name, index) => (changes[name] === undefined ? undefined : Number((index < 2 ? wholeNumber : strictFlag)(name, changes[name]))));
 }
 
-function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypto }) {
+function clientSettings(options, { net, tls, X509Certificate, diagnostics }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
+  if (!net && !WebSocket) throw invalidArgument("this client needs Node 26 or later, or a browser");
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
@@ -1867,7 +1866,7 @@ function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypt
   };
   return {
     checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
-    net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
+    net, tls, tlsOptions, diagnostics, WebSocket, warn, bufferBytes,
     token: new Token(String(token)),
     clientName: encodeClientName(options.clientName ?? ""),
     addressBook: new AddressBook(addresses, transports),
@@ -2256,7 +2255,9 @@ class UnconfirmedAcks {
 
   add({ name, identity }) {
     this.#messages.set(name, identity);
-    if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
+    if (this.#messages.size <= UNCONFIRMED_ACKS_MAX) return;
+    const [oldest] = this.#messages.keys();
+    this.#messages.delete(oldest);
   }
 
   has({ name, identity }) {
@@ -2911,21 +2912,15 @@ class Consumer {
 // ---- platform.js
 // What differs between browsers and Node.
 
-// The name is computed so that bundlers for browsers do not resolve it.
-async function nodeModule(name) {
-  const { process } = (globalThis);
-  if (!process?.versions?.node) return null;
-  const id = ["node", name].join(":");
-  return process.getBuiltinModule?.(id) ?? import(/* webpackIgnore: true */ /* @vite-ignore */ id).catch(() => null);
-}
+// Bundlers for browsers would try to resolve an import.
+const nodeModule = (name) => (globalThis).process?.getBuiltinModule?.(name) ?? null;
 
-async function loadPlatform() {
+function loadPlatform() {
   return {
-    net: await nodeModule("net"),
-    tls: await nodeModule("tls"),
-    X509Certificate: (await nodeModule("crypto"))?.X509Certificate,
-    diagnostics: await nodeModule("diagnostics_channel"),
-    crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
+    net: nodeModule("net"),
+    tls: nodeModule("tls"),
+    X509Certificate: nodeModule("crypto")?.X509Certificate,
+    diagnostics: nodeModule("diagnostics_channel"),
   };
 }
 
@@ -3054,7 +3049,7 @@ class Producer {
   #owner = {
     // Not Math.random: it can be seeded, and the broker drops the messages of a repeated id as duplicates.
     newProducerId: () => {
-      const id = this.#settings.crypto.getRandomValues(new Uint8Array(8));
+      const id = crypto.getRandomValues(new Uint8Array(8));
       id[0] |= 1; // never 0
       return id;
     },
@@ -3364,7 +3359,7 @@ class Client {
 
 async function connect(options = {}) {
   const given = typeof options === "string" || Array.isArray(options) ? { addresses: options } : options;
-  const client = new Client(clientSettings(given, await loadPlatform()));
+  const client = new Client(clientSettings(given, loadPlatform()));
   try {
     await client.whenConnected();
   } catch (error) {

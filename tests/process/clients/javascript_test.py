@@ -61,11 +61,7 @@ class WebSockets(unittest.TestCase):
         world.expect_group(acknowledged=1, dropped=0)
 
     def test_the_websocket_of_node_does_not_keep_the_process_alive(self):
-        probes = (flags for flags in ([], ["--experimental-websocket"])
-                  if subprocess.run(["node", *flags, "-e", "WebSocket"], capture_output=True, check=False).returncode == 0)
-        if (flags := next(probes, None)) is None:
-            self.skipTest("this Node has no WebSocket")
-        world = self.world(*flags, DRIVER)
+        world = self.world(DRIVER)
         proxy = world.proxy()
         client = world.consumer(proxy.address, close_timeout_ms=300)
         client.publish("a")

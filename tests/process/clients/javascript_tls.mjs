@@ -58,10 +58,8 @@ test("an IPv6 address is verified although Node's own check matches none", async
   }
 });
 
-const flags = [[], ["--experimental-websocket"]].find((each) => spawnSync(process.execPath, [...each, "-e", "WebSocket"]).status === 0);
-
-test("the WebSocket of Node trusts NODE_EXTRA_CA_CERTS, and refuses options that it would ignore", { skip: !flags }, () => {
-  const attempt = (tls, environment = {}) => spawnSync(process.execPath, [...flags, "--input-type=module", "-e", `
+test("the WebSocket of Node trusts NODE_EXTRA_CA_CERTS, and refuses options that it would ignore", () => {
+  const attempt = (tls, environment = {}) => spawnSync(process.execPath, ["--input-type=module", "-e", `
     import { connect } from "${new URL("../../../tools/js/mortarmq.js", import.meta.url)}";
     await connect({ addresses: "wss://${WS}", tls: ${JSON.stringify(tls)}, connectTimeoutMs: 90000 })
       .then((client) => client.close()).then(() => console.log("connected"), (error) => console.log(error.message));

@@ -196,7 +196,7 @@ echo "the example says: $value"
 
 [ ! -s "$work/exceptions" ] || fail "a script failed: $(head -c 1000 "$work/exceptions")"
 
-# --- Node: with the package ws as the docs show it, and with its own WebSocket where it has one
+# --- Node: with the package ws as the docs show it, and with its own WebSocket
 cat >"$work/run.mjs" <<JS
 import { createRequire } from "module";
 import { connect } from "file://$root/tools/js/mortarmq.js";
@@ -206,10 +206,8 @@ console.log(await test({ connect: (options) => connect({ WebSocket, ...options }
 JS
 said=$(NODE_PATH=/usr/share/nodejs timeout 100 node "$work/run.mjs" ws 2>&1)
 [ "$said" = ok ] || fail "in Node with ws: $said"
-if node --experimental-websocket -e 'WebSocket' 2>/dev/null; then
-    said=$(timeout 100 node --no-warnings --experimental-websocket "$work/run.mjs" 2>&1)
-    [ "$said" = ok ] || fail "in Node: $said"
-fi
+said=$(timeout 100 node "$work/run.mjs" 2>&1)
+[ "$said" = ok ] || fail "in Node: $said"
 
 # --- the types fit the example of the docs
 cp "$root/tools/js/mortarmq.d.ts" "$work/"

@@ -2,11 +2,10 @@
 // usage: node producer_identity.mjs ADDRESS SCENARIO [VALUE]
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
+import { connect } from "../../../tools/js/mortarmq.js";
 
 const [address, scenario, value] = process.argv.slice(2);
 const WebSocket = createRequire(import.meta.url)("ws");
-if (scenario === "publishWithoutGlobalCrypto") delete globalThis.crypto;
-const { connect } = await import("../../../tools/js/mortarmq.js");
 
 async function publishOnce(text) {
   const client = await connect({ addresses: address, WebSocket });
@@ -20,7 +19,6 @@ async function evictProducers() {
 
 const scenarios = {
   publish: () => publishOnce(value),
-  publishWithoutGlobalCrypto: () => publishOnce(value),
 
   // More messages than the window, so that some are in flight and some are queued at the refusal.
   async idle() {

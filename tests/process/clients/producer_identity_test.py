@@ -197,11 +197,6 @@ class JavaScript(BrokerTest):
             self.run_scenario("publish", value)
         self.assertEqual(self.stored(), ["a", "b"])
 
-    def test_node_without_global_crypto_does_not_repeat_an_identity(self):
-        for value in "ab":
-            self.run_scenario("publishWithoutGlobalCrypto", value)
-        self.assertEqual(self.stored(), ["a", "b"])
-
     def test_an_idle_producer_continues_in_order_after_it_was_evicted(self):
         self.run_scenario("idle")
         self.assertEqual(self.stored(), ["a", *map(str, range(1500))])

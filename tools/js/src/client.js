@@ -193,7 +193,7 @@ export class Client {
 /** @param {import("../mortarmq.js").ConnectOptions | string | string[]} [options] */
 export async function connect(options = {}) {
   const given = typeof options === "string" || Array.isArray(options) ? { addresses: options } : options;
-  const client = new Client(clientSettings(given, await loadPlatform()));
+  const client = new Client(clientSettings(given, loadPlatform()));
   try {
     await client.whenConnected();
   } catch (error) {

@@ -105,8 +105,9 @@ export function retentionFields(changes) {
  * @param {import("../mortarmq.js").ConnectOptions} options
  * @param {import("./platform.js").Platform} platform
  */
-export function clientSettings(options, { net, tls, X509Certificate, diagnostics, crypto }) {
+export function clientSettings(options, { net, tls, X509Certificate, diagnostics }) {
   const { addresses, token = "", timeoutMs = 120000, connectTimeoutMs = 10000, closeTimeoutMs, WebSocket = globalThis.WebSocket } = options;
+  if (!net && !WebSocket) throw invalidArgument("this client needs Node 26 or later, or a browser");
   const warn = warner(options.onWarning);
   warnOfUnknownOptions(warn, "connect", options, [
     "addresses", "token", "timeoutMs", "connectTimeoutMs", "closeTimeoutMs", "bufferBytes", "WebSocket", "onConnected", "onDisconnected",
@@ -121,7 +122,7 @@ export function clientSettings(options, { net, tls, X509Certificate, diagnostics
   };
   return {
     checkServerIdentity: identityCheck({ net, tls, X509Certificate }),
-    net, tls, tlsOptions, diagnostics, crypto, WebSocket, warn, bufferBytes,
+    net, tls, tlsOptions, diagnostics, WebSocket, warn, bufferBytes,
     token: new Token(String(token)),
     clientName: encodeClientName(options.clientName ?? ""),
     addressBook: new AddressBook(addresses, transports),

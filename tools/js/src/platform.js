@@ -6,7 +6,7 @@
  * @property {(event: string, listener: (argument: any) => void) => void} on
  * @property {(bytes: Uint8Array, done: () => void) => void} write
  * @property {() => void} destroy
- * @property {() => void} [resetAndDestroy]
+ * @property {() => void} resetAndDestroy
  * @property {boolean} destroyed
  * @property {number} bytesRead
  * @property {number} writableLength
@@ -22,25 +22,18 @@
  *   checkServerIdentity: IdentityCheck } | null} tls
  * @property {(new (der: Uint8Array) => { checkIP(address: string): string | undefined }) | undefined} X509Certificate
  * @property {Diagnostics | null} diagnostics
- * @property {Crypto} crypto
  */
 
-// The name is computed so that bundlers for browsers do not resolve it.
-/** @type {(name: string) => Promise<any>} */
-async function nodeModule(name) {
-  const { process } = /** @type {any} */ (globalThis);
-  if (!process?.versions?.node) return null;
-  const id = ["node", name].join(":");
-  return process.getBuiltinModule?.(id) ?? import(/* webpackIgnore: true */ /* @vite-ignore */ id).catch(() => null);
-}
+// Bundlers for browsers would try to resolve an import.
+/** @type {(name: string) => any} */
+const nodeModule = (name) => /** @type {any} */ (globalThis).process?.getBuiltinModule?.(name) ?? null;
 
-/** @returns {Promise<Platform>} */
-export async function loadPlatform() {
+/** @returns {Platform} */
+export function loadPlatform() {
   return {
-    net: await nodeModule("net"),
-    tls: await nodeModule("tls"),
-    X509Certificate: (await nodeModule("crypto"))?.X509Certificate,
-    diagnostics: await nodeModule("diagnostics_channel"),
-    crypto: globalThis.crypto ?? (await nodeModule("crypto")).webcrypto, // Node 18 has no global crypto
+    net: nodeModule("net"),
+    tls: nodeModule("tls"),
+    X509Certificate: nodeModule("crypto")?.X509Certificate,
+    diagnostics: nodeModule("diagnostics_channel"),
   };
 }

@@ -170,7 +170,7 @@ export class Producer {
   #owner = {
     // Not Math.random: it can be seeded, and the broker drops the messages of a repeated id as duplicates.
     newProducerId: () => {
-      const id = this.#settings.crypto.getRandomValues(new Uint8Array(8));
+      const id = crypto.getRandomValues(new Uint8Array(8));
       id[0] |= 1; // never 0
       return id;
     },

@@ -85,7 +85,7 @@ export class TcpTransport {
   /** @param {boolean} isReset */
   close(isReset) {
     this.#flush();
-    if (isReset && this.#isOpen && this.#tcp.resetAndDestroy && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
+    if (isReset && this.#isOpen && !this.#tcp.destroyed) this.#tcp.resetAndDestroy();
     this.#socket.destroy();
     this.#isOpen = false;
   }

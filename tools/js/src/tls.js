@@ -14,7 +14,7 @@ function checkPem(contents) {
   if (text.includes("\r") && !text.trim().includes("\n")) throw new Error("the lines of ca end in CR alone; save it with LF or CRLF line ends");
 }
 
-// Some releases of Node 22, 24 and 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
+// Some releases of Node 26 match no IPv6 address of a certificate, so OpenSSL gets the last word on those.
 /** @type {(platform: Pick<import("./platform.js").Platform, "net" | "tls" | "X509Certificate">) => import("./platform.js").IdentityCheck} */
 export const identityCheck = ({ net, tls, X509Certificate }) => (host, certificate) => {
   const error = tls?.checkServerIdentity(host, certificate);

@@ -34,6 +34,7 @@ export class Token {
     } catch (error) {
       this.advice = ` (if it comes from a file: ${messageOf(error)})`;
     }
+    /** @type {Uint8Array[]} */
     this.forms = [...new Set(texts)].map(encodeText).filter(({ length }) => length <= TOKEN_BYTES_MAX);
     if (this.forms.length === 0) throw invalidArgument(`the token has ${encodeText(given).length} bytes; the limit is ${TOKEN_BYTES_MAX}`);
   }

@@ -19,7 +19,9 @@ export class UnconfirmedAcks {
   /** @param {import("./deliveries.js").Delivery} delivery */
   add({ name, identity }) {
     this.#messages.set(name, identity);
-    if (this.#messages.size > UNCONFIRMED_ACKS_MAX) this.#messages.delete(this.#messages.keys().next().value);
+    if (this.#messages.size <= UNCONFIRMED_ACKS_MAX) return;
+    const [oldest] = this.#messages.keys();
+    this.#messages.delete(oldest);
   }
 
   /** @param {import("./deliveries.js").Delivery} delivery */

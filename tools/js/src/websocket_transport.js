@@ -6,15 +6,13 @@ import { tlsRejection } from "./tls.js";
 
 /** @typedef {import("./platform.js").NodeSocket} Socket */
 
-// For the package `ws`, and the WebSocket of Node 20 and 22.
+// For the package `ws`.
 /** @type {(webSocket: any) => Socket | undefined} */
-function socketBelow(webSocket) {
-  const response = Object.getOwnPropertySymbols(webSocket).find((symbol) => symbol.description === "response");
-  const socket = webSocket._socket ?? (response && webSocket[response]?.socket);
+function socketBelow({ _socket: socket }) {
   return typeof socket?.destroy === "function" && typeof socket.bytesRead === "number" ? socket : undefined;
 }
 
-// For the WebSocket of later versions of Node, which names its local address just after the open event. Returns a function that
+// For Node's own WebSocket, which names its local address just after the open event. Returns a function that
 // ends the watch. That WebSocket's error event has no cause, so onFailed gets it from here.
 /**
  * @param {import("./platform.js").Diagnostics} diagnostics
@@ -62,7 +60,7 @@ export class WebSocketTransport {
     let cause;
     this.#webSocket = webSocket;
     webSocket.binaryType = "arraybuffer";
-    if (diagnostics?.subscribe) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
+    if (diagnostics) this.#endWatch = watchForSocket(diagnostics, webSocket, (socket) => { this.#socket ??= socket; }, (error) => { cause = error; });
     webSocket.onopen = () => {
       this.#socket ??= socketBelow(webSocket);
       setTimeout(this.#endWatch);
@@ -86,7 +84,7 @@ export class WebSocketTransport {
   /** @param {Uint8Array} frame */
   send(frame) {
     this.#writtenBytes += frame.length;
-    this.#webSocket.send(frame);
+    this.#webSocket.send(/** @type {Uint8Array<ArrayBuffer>} */ (frame));
   }
 
   close() {

@@ -12,12 +12,10 @@
 publish returns once the message is committed, and stores it once. A message is redelivered until it is acknowledged. AsyncClient has
 the same calls for asyncio.
 """
-from __future__ import annotations
 
 
 # ---- _errors.py
 """The error registry and the exceptions of the client."""
-
 
 from typing import Any, Literal
 
@@ -193,14 +191,13 @@ def deadline_error(what: str, cause: MortarError | None, is_in_doubt: bool = Fal
 # ---- _headers.py
 """A message's headers, and their encoding."""
 
-
 import re
 import struct
-from typing import Iterable, Iterator, Mapping, Tuple, Union
+from collections.abc import Iterable, Iterator, Mapping
 
 
-Data = Union[bytes, bytearray, memoryview, str]
-HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
+Data = bytes | bytearray | memoryview | str
+HeadersLike = Mapping[str, Data] | Iterable[tuple[str, Data]]
 
 _HEADERS_BYTES_MAX = 65536
 _HEADER_NAME_BYTES_MAX = 255
@@ -291,7 +288,6 @@ def decode_headers(data: bytes) -> Headers:
 # ---- _dead_letter.py
 """The envelope that is the value of a dead letter (docs/file-formats.md)."""
 
-
 import struct
 from typing import Literal, NamedTuple
 
@@ -341,12 +337,11 @@ def decode_dead_letter(envelope: bytes) -> DeadLetter:
 # ---- _messages.py
 """Messages as the application receives them."""
 
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 
-UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MSG_TOMBSTONE = 8
 
 
@@ -445,7 +440,6 @@ class StoredTombstone(StoredMessage):
 # ---- _types.py
 """The values that calls return."""
 
-
 from typing import NamedTuple
 
 
@@ -535,7 +529,6 @@ class PurgeResult(NamedTuple):
 
 # ---- _wire.py
 """Encodes requests and decodes responses of the wire protocol (docs/protocol.md). Those of queries are in _calls.py."""
-
 
 import functools
 import struct
@@ -768,11 +761,10 @@ def hash_key(key: bytes) -> int:
 # ---- _arguments.py
 """Checks the application's arguments on its own thread, so that nothing invalid reaches the I/O thread."""
 
-
 import math
 import time
+from collections.abc import Collection, Mapping
 from datetime import timedelta
-from typing import Collection, Mapping
 
 
 U64_MAX = (1 << 64) - 1
@@ -882,7 +874,6 @@ def check_message(message: Message) -> Message:
 # ---- _assignment.py
 """Which changes of a member's partitions the application's rebalance callbacks have yet to see."""
 
-
 from typing import NamedTuple
 
 
@@ -942,7 +933,6 @@ class Assignment:
 Callers take no lock that this thread needs, so a KeyboardInterrupt or a signal handler can neither corrupt nor block it.
 """
 
-
 import _socket
 import contextlib
 import logging
@@ -955,7 +945,8 @@ import sys
 import threading
 import time
 from collections import deque
-from typing import Any, Callable, Protocol
+from collections.abc import Callable
+from typing import Any, Protocol
 
 logger = logging.getLogger("mortarmq")
 system_random = random.SystemRandom()  # the application may seed the module's generator, and a fork copies it
@@ -1099,7 +1090,6 @@ class Loop:
 # ---- _token.py
 """The client's token, which may be given as the contents of a token file. The rules are those of core/base/token_file.cc."""
 
-
 import re
 
 
@@ -1153,7 +1143,6 @@ class Token:
 # ---- _ca_file.py
 """Names what is wrong with a file of certificate authorities, for which OpenSSL has only "no certificate or crl found"."""
 
-
 import contextlib
 import pathlib
 
@@ -1181,16 +1170,13 @@ def ca_file_fault(path: str) -> str:
 # ---- _stream.py
 """The bytes of a connected, non-blocking socket, with or without TLS."""
 
-
 import contextlib
 import os
 import socket
 import sys
 from typing import Any
+lazy import ssl  # a Python without OpenSSL can still use plain text
 
-
-with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
-    import ssl
 
 if sys.platform == "linux":
     import fcntl
@@ -1293,9 +1279,11 @@ class TlsSettings:
     """Copies share the context. A pickle loads the authorities again, which is impossible with the application's own context."""
 
     def __init__(self, tls: bool | ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None) -> None:
-        if "ssl" not in globals():
-            raise ValueError("TLS needs the module ssl, which this Python lacks")
-        if not isinstance(tls, (bool, ssl.SSLContext, type(None))):
+        try:
+            is_setting = isinstance(tls, bool | ssl.SSLContext | None)
+        except ImportError:
+            raise ValueError("TLS needs the module ssl, which this Python lacks") from None
+        if not is_setting:
             raise TypeError(f"tls must be True, False or an ssl.SSLContext, not {type(tls).__name__}; a path belongs in ca_file")
         if ca_file is not None and tls not in (None, True):
             raise ValueError("ca_file cannot be combined with tls=False or with an ssl.SSLContext")
@@ -1321,9 +1309,8 @@ class TlsSettings:
 # ---- _route.py
 """Chooses the address that a connection tries next, and the pause before it."""
 
-
 import re
-from typing import Iterable
+from collections.abc import Iterable
 
 
 DEFAULT_PORT = 7188
@@ -1450,7 +1437,6 @@ class Route:
 """Presents the token on a link's connections, and decides when its refusal is final. One node may not know a new token yet."""
 
 
-
 _ATTEMPTS_AT_ONE_ADDRESS = 3  # it may be a load balancer
 
 
@@ -1504,12 +1490,12 @@ class Admission:
 # ---- _dialer.py
 """Opens a TCP or TLS connection without blocking the I/O thread, trying each address of a host name in turn."""
 
-
 import errno
 import os
 import selectors
 import socket
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 
 CONNECT_SECONDS = 3.0
@@ -1623,17 +1609,17 @@ class Dialer:
 # ---- _link.py
 """A connection to the leader that replaces itself: framing, matching responses to requests, and detecting a dead peer."""
 
-
 import contextlib
 import math
 import selectors
 import struct
 import time
 from collections import deque
-from typing import Any, Callable, Protocol, Union
+from collections.abc import Callable
+from typing import Any, Protocol
 
 
-Response = Union[bytes, MortarError]  # the result of an OK, or why there is none
+Response = bytes | MortarError  # the result of an OK, or why there is none
 ResponseHandler = Callable[[Any, Response], None]
 
 _SILENCE_SECONDS = 5.0
@@ -1942,9 +1928,9 @@ class Link:
 # ---- _admin.py
 """Runs administrative calls and queries. Each request of a call is resent until the leader has judged it or the deadline passes."""
 
-
 import struct
-from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
+from collections.abc import Callable, Generator
+from typing import Any, Literal, NamedTuple
 
 
 
@@ -1964,8 +1950,7 @@ class Request(NamedTuple):
     topic: BoundTopic | None = None  # the one that it names only by id
 
 
-_Result = TypeVar("_Result")
-Steps = Generator[Request, bytes, _Result]  # yields each request, is sent its result, and may raise Refused
+type Steps[Result] = Generator[Request, bytes, Result]  # yields each request, is sent its result, and may raise Refused
 
 
 class Call:
@@ -2074,7 +2059,6 @@ A message over the limit is queued like any other, so order is kept, but its cal
 of such a message is the caller's own, so it is withdrawn if the caller stops waiting.
 """
 
-
 import threading
 from collections import OrderedDict
 
@@ -2179,13 +2163,13 @@ class Buffer:
 # ---- _start.py
 """Where a reader starts, or where a group is moved to."""
 
-
+from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import Mapping, NamedTuple, Union
+from typing import NamedTuple
 
 
-Sequences = Union[int, Mapping[int, int]]
-Moment = Union[datetime, float]
+Sequences = int | Mapping[int, int]
+Moment = datetime | float
 _YEAR_10000 = 253402300800
 
 
@@ -2231,11 +2215,11 @@ def start_point(start: str | None, sequence: Sequences | None, time: Moment | No
 # ---- _calls.py
 """The requests of each administrative call and query, and the decoding of their results."""
 
-
 import json
 import math
 import struct
-from typing import Any, Mapping, NamedTuple
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 
 _SUBJECT_TOPIC, _SUBJECT_GROUP = 0, 1
@@ -2454,14 +2438,12 @@ def read_steps(topic: BoundTopic, positions: dict[int, int]) -> Steps[ReadResult
 # ---- _delays.py
 """Checks the delays and due times that the application gives. All are rounded up, so that nothing comes early."""
 
-
 import math
 import time
 from datetime import datetime, timedelta
-from typing import Union
 
 
-Delay = Union[float, timedelta]
+Delay = float | timedelta
 _DUE_HEADER = "mortarmq-due"
 _DUE_SECONDS_MAX = 253402300799  # the year 9999
 _RETRY_SECONDS_MAX = 30 * 24 * 3600
@@ -2503,14 +2485,14 @@ def nack_terms(reason: str, delay: Delay | None) -> tuple[str, int | None]:
 # ---- _futures.py
 """Promises for threads: a light one for blocking calls, and the future of a pipelined publish."""
 
-
 import functools
 import math
 import os
 import queue
 import threading
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 
 
@@ -2664,13 +2646,10 @@ class PublishFuture:
 # ---- _takers.py
 """Identifies the thread, greenlet or asyncio task that handles a message, so that closing can wait for it."""
 
-
 import asyncio
-import contextlib
-import functools
 import sys
 import threading
-from typing import Any, Iterator
+from typing import Any
 
 Taker = Any  # a thread, a greenlet, a task or None
 
@@ -2693,48 +2672,20 @@ def thread_taker() -> Taker:
 def task_taker() -> Taker:
     """The current task, or the one that awaits it if it is a mere wrapper.
 
-    gather, wait and shield wrap a call of the client in a task of its own. Before Python 3.12, wait_for wraps any coroutine.
+    gather, wait, shield and task groups run a call of the client in a task of its own.
     """
     task: Any = asyncio.current_task()
     for _ in range(_AWAIT_DEPTH_MAX):
-        if task is None or not _is_wrapper(task) or not (outer := _awaiting_task(task, _AWAIT_DEPTH_MAX)):
+        # asyncio.capture_call_graph reads this attribute too, but it follows a cycle of waiting tasks without a bound.
+        awaiting = getattr(task, "_asyncio_awaited_by", None)
+        if not awaiting or getattr(task.get_coro(), "__qualname__", "") not in _WRAPPED_CALLS:
             break
-        task = outer
+        task = next(iter(awaiting))
     return task
-
-
-def _callbacks(future: Any) -> list[Any]:
-    """asyncio has no public way to tell who awaits a future. Without this attribute, a wrapper counts as the taker."""
-    return [callback for callback, _ in getattr(future, "_callbacks", None) or ()]
-
-
-def _is_wrapper(task: Any) -> bool:
-    return getattr(task.get_coro(), "__qualname__", "") in _WRAPPED_CALLS or any(
-        isinstance(each, functools.partial) and getattr(each.func, "__name__", "") == "_release_waiter" for each in _callbacks(task))
-
-
-def _futures_of(callback: Any) -> Iterator[Any]:
-    parts = [getattr(callback, "__self__", None), *getattr(callback, "args", ())]
-    for cell in getattr(callback, "__closure__", None) or ():
-        with contextlib.suppress(ValueError):  # an empty cell
-            parts.append(cell.cell_contents)
-    return filter(asyncio.isfuture, parts)
-
-
-def _awaiting_task(future: Any, depth: int) -> Any:
-    for callback in _callbacks(future):
-        for other in _futures_of(callback):
-            if isinstance(other, asyncio.Task):
-                if other is getattr(callback, "__self__", None):
-                    return other
-            elif depth and other is not future and (task := _awaiting_task(other, depth - 1)):
-                return task
-    return None
 
 
 # ---- _holdings.py
 """The unsettled messages of a group member, and who is handling them."""
-
 
 from collections import deque
 
@@ -2834,7 +2785,6 @@ class Holdings:
 # ---- _lost_acks.py
 """ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application."""
 
-
 from collections import OrderedDict
 from typing import NamedTuple
 
@@ -2885,7 +2835,6 @@ class LostAcks:
 
 # ---- _settler.py
 """Sends a member's ACKs and NACKs, and resends them on the same connection while the broker asks for that."""
-
 
 
 
@@ -2973,10 +2922,10 @@ class Settler:
 # ---- _membership.py
 """Keeps a member in its group: joining, pulling, renewing leases, giving partitions back, and leaving."""
 
-
 import math
 import os
-from typing import Any, Callable, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 
 PULL_WAIT_SECONDS = 2.0  # no longer than any other response may take
@@ -3261,7 +3210,6 @@ class Membership:
 # ---- _member.py
 """A consumer as the application sees it: receiving, settling and closing. _membership.py talks to the broker."""
 
-
 import math
 from collections import deque
 
@@ -3475,8 +3423,7 @@ class Member:
 # ---- _delay_check.py
 """Asks for the storage format before a topic's first delayed message is sent, because an older broker would deliver it at once."""
 
-
-from typing import Callable
+from collections.abc import Callable
 
 
 
@@ -3523,9 +3470,8 @@ decides what happens. The broker stores numbers without gaps: if a message was c
 they can all be renumbered under a new producer id.
 """
 
-
 from collections import deque
-from typing import Callable
+from collections.abc import Callable
 
 
 _TURN_COUNT = 64  # messages that one lane sends before the next has its turn
@@ -3682,10 +3628,9 @@ class Lane:
 # ---- _producer.py
 """Publishing: looks topics up, routes each message to the lane of its partition, and enforces deadlines."""
 
-
 import math
 from collections import deque
-from typing import Callable
+from collections.abc import Callable
 
 
 _EXPIRY_INTERVAL = 0.02  # the least time between two scans for messages past their deadline
@@ -3885,7 +3830,6 @@ class Producer:
 # ---- _reading.py
 """The I/O thread's side of a reader without a group. It has its own connection, because a waiting READ delays later responses."""
 
-
 import math
 from collections import deque
 
@@ -4006,11 +3950,11 @@ class Reading:
 # ---- _engine.py
 """Everything that runs on one client's I/O thread, from its first call until it is closed."""
 
-
 import math
 import os
 import time
-from typing import Any, Callable, Container
+from collections.abc import Callable, Container
+from typing import Any
 
 
 running_engines: set[Engine] = set()  # those that run in this process
@@ -4174,7 +4118,6 @@ class Engine:
 # ---- _handlers.py
 """Which handlers of run() the calling code is a part of. A close from there must not wait for them."""
 
-
 import contextvars
 import os
 
@@ -4206,7 +4149,6 @@ def enclosing_handlers() -> tuple[Member, ...]:
 # ---- _process.py
 """What happens to the clients of a process when it exits, forks or is interrupted."""
 
-
 import asyncio
 import atexit
 import contextlib
@@ -4214,7 +4156,7 @@ import math
 import os
 import sys
 import time
-from typing import Iterator
+from collections.abc import Iterator
 
 
 _HURRIED_CLOSE_SECONDS = 1.0
@@ -4278,7 +4220,7 @@ def _flush(engines: list[Engine]) -> None:
 
 def _close_at_exit() -> None:
     try:
-        # Before Python 3.11, a second Ctrl-C ends asyncio.run without resuming the task that is closing.
+        # A second Ctrl-C can end an event loop without resuming the task that is closing.
         _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
     except KeyboardInterrupt:
         _close_all(0.0)  # the remaining publishes get their errors
@@ -4310,24 +4252,22 @@ if hasattr(os, "register_at_fork"):
 # ---- _base.py
 """What the blocking and the asyncio interface share: settings, the engine's lifetime, and starting each operation."""
 
-
 import contextlib
 import os
 import sys
 import threading
 import time
 import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, List, Literal, Mapping
+from typing import Any, Literal
+lazy import ssl
 
-
-if TYPE_CHECKING:
-    import ssl
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
-RebalanceHandler = Callable[[List[int]], object]
+RebalanceHandler = Callable[[list[int]], object]
 _PREFETCH_DEFAULT = 256
 _CONCURRENCY_MAX = 1024
 
@@ -4387,7 +4327,7 @@ class BaseClient:
 
     def _start_over(self) -> None:
         # Both are kept by process id: a forked child must share neither a producer id nor a lock with its parent.
-        self._engines: dict[int, tuple[Engine, weakref.finalize]] = {}
+        self._engines: dict[int, tuple[Engine, weakref.finalize[..., BaseClient]]] = {}
         self._locks: dict[int, threading.RLock] = {}
 
     def _process_lock(self) -> threading.RLock:
@@ -4645,7 +4585,6 @@ class LoopGuard:
 # ---- _mailbox.py
 """Promises for asyncio, which carry results from the I/O thread to an event loop."""
 
-
 import asyncio
 import contextlib
 from collections import deque
@@ -4703,15 +4642,12 @@ class AsyncPromise:
 # ---- _reader.py
 """A reader without a group as the application sees it, for threads and for asyncio."""
 
-
 import contextlib
 import os
 import weakref
-from typing import TYPE_CHECKING, Any, Callable
+from collections.abc import Callable
+from typing import Any, Self
 
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 def _abandon_reading(engine: Engine, reading: Reading) -> None:
@@ -4840,17 +4776,14 @@ class AsyncReader(BaseReader):
 # ---- _async_client.py
 """The asyncio interface. Connections run on the I/O thread here too, so a blocked event loop does not stop heartbeats."""
 
-
 import asyncio
 import inspect
 import math
 import sys
+from collections.abc import AsyncIterator, Callable, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, Mapping, cast
+from typing import Any, Self, cast
 
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 class AsyncClient(BaseClient):
@@ -4909,10 +4842,10 @@ class AsyncClient(BaseClient):
 
     async def list_topics(self) -> list[TopicSummary]:
         """Includes the dead-letter topics."""
-        return cast("list[TopicSummary]", await self._wait_for(self._start_list_topics))
+        return cast(list[TopicSummary], await self._wait_for(self._start_list_topics))
 
     async def list_groups(self) -> list[GroupSummary]:
-        return cast("list[GroupSummary]", await self._wait_for(self._start_list_groups))
+        return cast(list[GroupSummary], await self._wait_for(self._start_list_groups))
 
     async def describe_topic(self, name: str) -> TopicDescription:
         return cast(TopicDescription, await self._wait_for(self._start_describe_topic, name))
@@ -4922,7 +4855,7 @@ class AsyncClient(BaseClient):
 
     async def group_settings(self, name: str) -> dict[str, str]:
         """Includes the defaults of what is not set."""
-        return cast("dict[str, str]", await self._wait_for(self._start_group_settings, name))
+        return cast(dict[str, str], await self._wait_for(self._start_group_settings, name))
 
     async def configure_group(self, topic: str, group: str, settings: Mapping[str, str | int | None]) -> None:
         """Changes the given settings, and creates a missing group at the earliest message. None restores a default."""
@@ -4941,7 +4874,7 @@ class AsyncClient(BaseClient):
                          time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
         """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
         point = start_point(start, sequence, time, last, partition)
-        return cast("dict[int, int]", await self._wait_for(self._start_seek_group, topic, group, point))
+        return cast(dict[int, int], await self._wait_for(self._start_seek_group, topic, group, point))
 
     async def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
                    last: int | None = None, partition: int | None = None, follow: bool = False) -> AsyncReader:
@@ -5023,7 +4956,7 @@ class AsyncConsumer(BaseConsumer):
             finally:
                 self._receive_count -= 1
             if not isinstance(result, Change):
-                return cast("Message | None", result)
+                return cast(Message | None, result)
             try:
                 if inspect.isawaitable(pending := self._report(result)):
                     await pending
@@ -5116,16 +5049,13 @@ class _AsyncMessageIterator(LoopGuard):
 # ---- _client.py
 """The blocking interface."""
 
-
 import sys
 import threading
 import time
+from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterator, Mapping, cast
+from typing import Any, Self, cast
 
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
@@ -5215,10 +5145,10 @@ class Client(BaseClient):
 
     def list_topics(self) -> list[TopicSummary]:
         """Includes the dead-letter topics."""
-        return cast("list[TopicSummary]", _wait_for(self._start_list_topics))
+        return cast(list[TopicSummary], _wait_for(self._start_list_topics))
 
     def list_groups(self) -> list[GroupSummary]:
-        return cast("list[GroupSummary]", _wait_for(self._start_list_groups))
+        return cast(list[GroupSummary], _wait_for(self._start_list_groups))
 
     def describe_topic(self, name: str) -> TopicDescription:
         return cast(TopicDescription, _wait_for(self._start_describe_topic, name))
@@ -5228,7 +5158,7 @@ class Client(BaseClient):
 
     def group_settings(self, name: str) -> dict[str, str]:
         """Includes the defaults of what is not set."""
-        return cast("dict[str, str]", _wait_for(self._start_group_settings, name))
+        return cast(dict[str, str], _wait_for(self._start_group_settings, name))
 
     def configure_group(self, topic: str, group: str, settings: Mapping[str, str | int | None]) -> None:
         """Changes the given settings, and creates a missing group at the earliest message. None restores a default."""
@@ -5247,7 +5177,7 @@ class Client(BaseClient):
                    time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
         """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
         point = start_point(start, sequence, time, last, partition)
-        return cast("dict[int, int]", _wait_for(self._start_seek_group, topic, group, point))
+        return cast(dict[int, int], _wait_for(self._start_seek_group, topic, group, point))
 
     def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
              last: int | None = None, partition: int | None = None, follow: bool = False) -> Reader:
@@ -5294,7 +5224,7 @@ class Client(BaseClient):
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
-            return cast("Message | None", _receive(handle, receiver, waiter))
+            return cast(Message | None, _receive(handle, receiver, waiter))
         except Closed:
             return None
 
@@ -5346,7 +5276,7 @@ class Consumer(BaseConsumer):
             waiter = Waiter()
             result = _receive(self._handle, Receiver(thread_taker(), deadline, waiter), waiter)
             if not isinstance(result, Change):
-                return cast("Message | None", result)
+                return cast(Message | None, result)
             try:
                 _check_not_awaitable("the rebalance callback", self._report(result))
             finally:

@@ -11,12 +11,14 @@ import contextlib
 import gc
 import hashlib
 import importlib
+import inspect
 import os
 import pathlib
 import pickle
 import re
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -206,6 +208,31 @@ class Publishing(BrokerTest):
             client = reporter.client = mortarmq.Client(sys.argv[1].replace("127.0.0.1", "localhost"))
         """).wait(), 0)
         self.assertEqual(list(self.world.stored().values()), ["exit handler", "destructor"])
+
+
+class Importing(BrokerTest):
+    def test_the_public_annotations_can_be_evaluated(self):
+        """help() and mock.create_autospec evaluate them."""
+        for name in mortarmq.__all__:
+            if isinstance(exported := getattr(mortarmq, name), type):
+                for _, method in inspect.getmembers(exported, inspect.isfunction):
+                    inspect.signature(method)
+        self.assertEqual(inspect.signature(mortarmq.Client).parameters["tls"].annotation, bool | ssl.SSLContext | None)
+
+    def test_a_python_without_openssl_uses_plain_text(self):
+        process = self.python("""if True:
+            import sys
+            sys.modules["_ssl"] = None
+            import mortarmq
+            with mortarmq.Client(sys.argv[1]) as client:
+                client.publish("t", "a")
+            try:
+                mortarmq.Client(sys.argv[1], tls=True)
+            except ValueError as error:
+                print(error)
+        """)
+        self.assertEqual(process.communicate(timeout=90)[0], "TLS needs the module ssl, which this Python lacks\n")
+        self.assertEqual(self.world.committed(), 1)
 
 
 class Reconnecting(unittest.TestCase):

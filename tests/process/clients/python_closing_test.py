@@ -177,7 +177,7 @@ class WrappedCalls(BrokerTest):
     """asyncio runs a call in a task of its own, which ends while the caller handles the message."""
 
     WRAPPERS = ("asyncio.wait_for(call, 90)", "asyncio.wait_for(helper(call), 90)", "asyncio.shield(call)", "asyncio.create_task(call)",
-                "gathered(call)", "selected(call)")
+                "gathered(call)", "selected(call)", "grouped(call)")
     PRELUDE = f"""if True:
         import asyncio, sys, mortarmq
         async def helper(call):
@@ -186,6 +186,10 @@ class WrappedCalls(BrokerTest):
             return (await asyncio.gather(call))[0]
         async def selected(call):
             return (await asyncio.wait([asyncio.create_task(call)]))[0].pop().result()
+        async def grouped(call):
+            async with asyncio.TaskGroup() as group:
+                task = group.create_task(call)
+            return task.result()
         client = mortarmq.AsyncClient(sys.argv[1], close_timeout=None)
         wrappers = [{", ".join(f"lambda call: {wrapper}" for wrapper in WRAPPERS)}]
     """
@@ -195,7 +199,7 @@ class WrappedCalls(BrokerTest):
         self.assertEqual(process.communicate(timeout=WAIT_SECONDS)[0].split(), ["True"] * len(self.WRAPPERS))
 
     def test_close_waits_for_the_caller_of_receive(self):
-        self.fill(*"abcdef")
+        self.fill(*"abcdefg")
         self.check("""
         async def main(wrap):
             consumer = client.consume("t", "g")

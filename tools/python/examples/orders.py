@@ -5,8 +5,6 @@
 Kill the leader while it runs: every order is still stored once and billed.
 """
 
-from __future__ import annotations
-
 import concurrent.futures
 import sys
 import time

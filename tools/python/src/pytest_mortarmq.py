@@ -3,14 +3,15 @@
 It is outside the package, and imports it late, because an application's own mortarmq.py may take that name.
 """
 
-from __future__ import annotations
+from __future__ import annotations  # for a pytest that evaluates them, since Server is not imported
 
 import importlib.util
 import sys
 import warnings
+from collections.abc import Iterator
 from pathlib import Path
 from types import ModuleType
-from typing import TYPE_CHECKING, Iterator, cast
+from typing import TYPE_CHECKING, cast
 
 import pytest
 

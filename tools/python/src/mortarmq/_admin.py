@@ -1,9 +1,8 @@
 """Runs administrative calls and queries. Each request of a call is resent until the leader has judged it or the deadline passes."""
 
-from __future__ import annotations
-
 import struct
-from typing import Any, Callable, Generator, Literal, NamedTuple, TypeVar
+from collections.abc import Callable, Generator
+from typing import Any, Literal, NamedTuple
 
 from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error, refusal
 from ._link import Link, Response
@@ -27,8 +26,7 @@ class Request(NamedTuple):
     topic: BoundTopic | None = None  # the one that it names only by id
 
 
-_Result = TypeVar("_Result")
-Steps = Generator[Request, bytes, _Result]  # yields each request, is sent its result, and may raise Refused
+type Steps[Result] = Generator[Request, bytes, Result]  # yields each request, is sent its result, and may raise Refused
 
 
 class Call:

@@ -1,7 +1,5 @@
 """Presents the token on a link's connections, and decides when its refusal is final. One node may not know a new token yet."""
 
-from __future__ import annotations
-
 from ._errors import MortarError, Refused
 from ._route import Cluster
 

@@ -1,11 +1,9 @@
 """Checks the application's arguments on its own thread, so that nothing invalid reaches the I/O thread."""
 
-from __future__ import annotations
-
 import math
 import time
+from collections.abc import Collection, Mapping
 from datetime import timedelta
-from typing import Collection, Mapping
 
 from ._errors import refusal
 from ._headers import FORBIDDEN_IN_NAME, Data

@@ -1,7 +1,5 @@
 """Which changes of a member's partitions the application's rebalance callbacks have yet to see."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,13 +1,12 @@
 """The asyncio interface. Connections run on the I/O thread here too, so a blocked event loop does not stop heartbeats."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import math
 import sys
+from collections.abc import AsyncIterator, Callable, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, AsyncIterator, Callable, Mapping, cast
+from typing import Any, Self, cast
 
 from ._arguments import deadline_after
 from ._assignment import Change
@@ -36,9 +35,6 @@ from ._reader import AsyncReader
 from ._start import Moment, Sequences, start_point
 from ._takers import task_taker
 from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 class AsyncClient(BaseClient):
@@ -97,10 +93,10 @@ class AsyncClient(BaseClient):
 
     async def list_topics(self) -> list[TopicSummary]:
         """Includes the dead-letter topics."""
-        return cast("list[TopicSummary]", await self._wait_for(self._start_list_topics))
+        return cast(list[TopicSummary], await self._wait_for(self._start_list_topics))
 
     async def list_groups(self) -> list[GroupSummary]:
-        return cast("list[GroupSummary]", await self._wait_for(self._start_list_groups))
+        return cast(list[GroupSummary], await self._wait_for(self._start_list_groups))
 
     async def describe_topic(self, name: str) -> TopicDescription:
         return cast(TopicDescription, await self._wait_for(self._start_describe_topic, name))
@@ -110,7 +106,7 @@ class AsyncClient(BaseClient):
 
     async def group_settings(self, name: str) -> dict[str, str]:
         """Includes the defaults of what is not set."""
-        return cast("dict[str, str]", await self._wait_for(self._start_group_settings, name))
+        return cast(dict[str, str], await self._wait_for(self._start_group_settings, name))
 
     async def configure_group(self, topic: str, group: str, settings: Mapping[str, str | int | None]) -> None:
         """Changes the given settings, and creates a missing group at the earliest message. None restores a default."""
@@ -129,7 +125,7 @@ class AsyncClient(BaseClient):
                          time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
         """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
         point = start_point(start, sequence, time, last, partition)
-        return cast("dict[int, int]", await self._wait_for(self._start_seek_group, topic, group, point))
+        return cast(dict[int, int], await self._wait_for(self._start_seek_group, topic, group, point))
 
     async def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
                    last: int | None = None, partition: int | None = None, follow: bool = False) -> AsyncReader:
@@ -211,7 +207,7 @@ class AsyncConsumer(BaseConsumer):
             finally:
                 self._receive_count -= 1
             if not isinstance(result, Change):
-                return cast("Message | None", result)
+                return cast(Message | None, result)
             try:
                 if inspect.isawaitable(pending := self._report(result)):
                     await pending

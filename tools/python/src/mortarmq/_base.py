@@ -1,15 +1,15 @@
 """What the blocking and the asyncio interface share: settings, the engine's lifetime, and starting each operation."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import sys
 import threading
 import time
 import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterable, Iterator, List, Literal, Mapping
+from typing import Any, Literal
+lazy import ssl
 
 from ._admin import Call, Steps
 from ._arguments import (
@@ -61,13 +61,10 @@ from ._takers import Taker
 from ._token import TOKEN_FILE_BYTES_MAX, Token
 from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, PARTITIONS_MAX, START_POLICIES, VALUE_BYTES_MAX, Extras
 
-if TYPE_CHECKING:
-    import ssl
-
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]
 ErrorHandler = Callable[[Exception, Message], object]
-RebalanceHandler = Callable[[List[int]], object]
+RebalanceHandler = Callable[[list[int]], object]
 _PREFETCH_DEFAULT = 256
 _CONCURRENCY_MAX = 1024
 
@@ -127,7 +124,7 @@ class BaseClient:
 
     def _start_over(self) -> None:
         # Both are kept by process id: a forked child must share neither a producer id nor a lock with its parent.
-        self._engines: dict[int, tuple[Engine, weakref.finalize]] = {}
+        self._engines: dict[int, tuple[Engine, weakref.finalize[..., BaseClient]]] = {}
         self._locks: dict[int, threading.RLock] = {}
 
     def _process_lock(self) -> threading.RLock:

@@ -4,8 +4,6 @@ A message over the limit is queued like any other, so order is kept, but its cal
 of such a message is the caller's own, so it is withdrawn if the caller stops waiting.
 """
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 

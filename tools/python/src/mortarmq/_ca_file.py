@@ -1,7 +1,5 @@
 """Names what is wrong with a file of certificate authorities, for which OpenSSL has only "no certificate or crl found"."""
 
-from __future__ import annotations
-
 import contextlib
 import pathlib
 

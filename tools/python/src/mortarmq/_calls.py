@@ -1,11 +1,10 @@
 """The requests of each administrative call and query, and the decoding of their results."""
 
-from __future__ import annotations
-
 import json
 import math
 import struct
-from typing import Any, Mapping, NamedTuple
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from ._admin import BoundTopic, Request, Steps
 from ._messages import MSG_TOMBSTONE, StoredMessage, StoredTombstone

@@ -1,12 +1,11 @@
 """The blocking interface."""
 
-from __future__ import annotations
-
 import sys
 import threading
 import time
+from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Callable, Iterator, Mapping, cast
+from typing import Any, Self, cast
 
 from ._arguments import check_message, check_seconds, deadline_after
 from ._assignment import Change
@@ -37,9 +36,6 @@ from ._reader import Reader
 from ._start import Moment, Sequences, start_point
 from ._takers import thread_taker
 from ._types import GroupDescription, GroupSummary, PurgeResult, Receipt, Retention, TopicDescription, TopicInfo, TopicSummary
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 def _wait_for(start: Callable[..., object], *arguments: Any) -> Any:
@@ -129,10 +125,10 @@ class Client(BaseClient):
 
     def list_topics(self) -> list[TopicSummary]:
         """Includes the dead-letter topics."""
-        return cast("list[TopicSummary]", _wait_for(self._start_list_topics))
+        return cast(list[TopicSummary], _wait_for(self._start_list_topics))
 
     def list_groups(self) -> list[GroupSummary]:
-        return cast("list[GroupSummary]", _wait_for(self._start_list_groups))
+        return cast(list[GroupSummary], _wait_for(self._start_list_groups))
 
     def describe_topic(self, name: str) -> TopicDescription:
         return cast(TopicDescription, _wait_for(self._start_describe_topic, name))
@@ -142,7 +138,7 @@ class Client(BaseClient):
 
     def group_settings(self, name: str) -> dict[str, str]:
         """Includes the defaults of what is not set."""
-        return cast("dict[str, str]", _wait_for(self._start_group_settings, name))
+        return cast(dict[str, str], _wait_for(self._start_group_settings, name))
 
     def configure_group(self, topic: str, group: str, settings: Mapping[str, str | int | None]) -> None:
         """Changes the given settings, and creates a missing group at the earliest message. None restores a default."""
@@ -161,7 +157,7 @@ class Client(BaseClient):
                    time: Moment | None = None, last: int | None = None, partition: int | None = None) -> dict[int, int]:
         """Moves a group that has no members, or creates it, at a position as in read(). Returns the next sequence by partition."""
         point = start_point(start, sequence, time, last, partition)
-        return cast("dict[int, int]", _wait_for(self._start_seek_group, topic, group, point))
+        return cast(dict[int, int], _wait_for(self._start_seek_group, topic, group, point))
 
     def read(self, topic: str, *, start: Start | None = None, sequence: Sequences | None = None, time: Moment | None = None,
              last: int | None = None, partition: int | None = None, follow: bool = False) -> Reader:
@@ -208,7 +204,7 @@ class Client(BaseClient):
         if seconds:
             receiver.quiet_seconds, receiver.leader_deadline = seconds, self._deadline()
         try:
-            return cast("Message | None", _receive(handle, receiver, waiter))
+            return cast(Message | None, _receive(handle, receiver, waiter))
         except Closed:
             return None
 
@@ -260,7 +256,7 @@ class Consumer(BaseConsumer):
             waiter = Waiter()
             result = _receive(self._handle, Receiver(thread_taker(), deadline, waiter), waiter)
             if not isinstance(result, Change):
-                return cast("Message | None", result)
+                return cast(Message | None, result)
             try:
                 _check_not_awaitable("the rebalance callback", self._report(result))
             finally:

@@ -1,7 +1,5 @@
 """The envelope that is the value of a dead letter (docs/file-formats.md)."""
 
-from __future__ import annotations
-
 import struct
 from typing import Literal, NamedTuple
 

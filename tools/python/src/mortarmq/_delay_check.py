@@ -1,8 +1,6 @@
 """Asks for the storage format before a topic's first delayed message is sent, because an older broker would deliver it at once."""
 
-from __future__ import annotations
-
-from typing import Callable
+from collections.abc import Callable
 
 from ._admin import Call
 from ._buffer import Entry

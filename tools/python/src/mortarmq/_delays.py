@@ -1,18 +1,15 @@
 """Checks the delays and due times that the application gives. All are rounded up, so that nothing comes early."""
 
-from __future__ import annotations
-
 import math
 import time
 from datetime import datetime, timedelta
-from typing import Union
 
 from ._arguments import check_choice
 from ._headers import encode_headers
 from ._start import Moment
 from ._wire import NACK_REASONS
 
-Delay = Union[float, timedelta]
+Delay = float | timedelta
 _DUE_HEADER = "mortarmq-due"
 _DUE_SECONDS_MAX = 253402300799  # the year 9999
 _RETRY_SECONDS_MAX = 30 * 24 * 3600

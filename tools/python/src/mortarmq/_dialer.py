@@ -1,12 +1,11 @@
 """Opens a TCP or TLS connection without blocking the I/O thread, trying each address of a host name in turn."""
 
-from __future__ import annotations
-
 import errno
 import os
 import selectors
 import socket
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from ._loop import Loop, start_thread
 from ._route import split_address

@@ -1,11 +1,10 @@
 """Everything that runs on one client's I/O thread, from its first call until it is closed."""
 
-from __future__ import annotations
-
 import math
 import os
 import time
-from typing import Any, Callable, Container
+from collections.abc import Callable, Container
+from typing import Any
 
 from ._admin import Admin, Call
 from ._buffer import Buffer, Entry

@@ -1,7 +1,5 @@
 """The error registry and the exceptions of the client."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 Outcome = Literal["refused", "not_executed", "unknown"]

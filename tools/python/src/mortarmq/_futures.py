@@ -1,14 +1,13 @@
 """Promises for threads: a light one for blocking calls, and the future of a pipelined publish."""
 
-from __future__ import annotations
-
 import functools
 import math
 import os
 import queue
 import threading
 import time
-from typing import Any, Callable
+from collections.abc import Callable
+from typing import Any
 
 from ._arguments import check_seconds
 from ._errors import CODES, MortarError, TimedOut

@@ -1,7 +1,5 @@
 """Which handlers of run() the calling code is a part of. A close from there must not wait for them."""
 
-from __future__ import annotations
-
 import contextvars
 import os
 

@@ -1,15 +1,13 @@
 """A message's headers, and their encoding."""
 
-from __future__ import annotations
-
 import re
 import struct
-from typing import Iterable, Iterator, Mapping, Tuple, Union
+from collections.abc import Iterable, Iterator, Mapping
 
 from ._errors import refusal
 
-Data = Union[bytes, bytearray, memoryview, str]
-HeadersLike = Union[Mapping[str, Data], Iterable[Tuple[str, Data]]]
+Data = bytes | bytearray | memoryview | str
+HeadersLike = Mapping[str, Data] | Iterable[tuple[str, Data]]
 
 _HEADERS_BYTES_MAX = 65536
 _HEADER_NAME_BYTES_MAX = 255

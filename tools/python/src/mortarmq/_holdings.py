@@ -1,7 +1,5 @@
 """The unsettled messages of a group member, and who is handling them."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from ._messages import Message

@@ -5,10 +5,8 @@ decides what happens. The broker stores numbers without gaps: if a message was c
 they can all be renumbered under a new producer id.
 """
 
-from __future__ import annotations
-
 from collections import deque
-from typing import Callable
+from collections.abc import Callable
 
 from ._buffer import Buffer, Entry
 from ._errors import SEND_AGAIN, MortarError, Refused, closed_error, deadline_error, final_error, refusal

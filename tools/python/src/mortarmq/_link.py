@@ -1,14 +1,13 @@
 """A connection to the leader that replaces itself: framing, matching responses to requests, and detecting a dead peer."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import selectors
 import struct
 import time
 from collections import deque
-from typing import Any, Callable, Protocol, Union
+from collections.abc import Callable
+from typing import Any, Protocol
 
 from ._admission import Admission
 from ._dialer import CONNECT_SECONDS, Dialer
@@ -33,7 +32,7 @@ from ._wire import (
     encode_frame,
 )
 
-Response = Union[bytes, MortarError]  # the result of an OK, or why there is none
+Response = bytes | MortarError  # the result of an OK, or why there is none
 ResponseHandler = Callable[[Any, Response], None]
 
 _SILENCE_SECONDS = 5.0

@@ -3,8 +3,6 @@
 Callers take no lock that this thread needs, so a KeyboardInterrupt or a signal handler can neither corrupt nor block it.
 """
 
-from __future__ import annotations
-
 import _socket
 import contextlib
 import logging
@@ -17,7 +15,8 @@ import sys
 import threading
 import time
 from collections import deque
-from typing import Any, Callable, Protocol
+from collections.abc import Callable
+from typing import Any, Protocol
 
 logger = logging.getLogger("mortarmq")
 system_random = random.SystemRandom()  # the application may seed the module's generator, and a fork copies it

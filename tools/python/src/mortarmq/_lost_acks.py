@@ -1,7 +1,5 @@
 """ACKs that the broker may not have stored. If such a message comes again, it is acknowledged without the application."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from typing import NamedTuple
 

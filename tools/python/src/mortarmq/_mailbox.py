@@ -1,7 +1,5 @@
 """Promises for asyncio, which carry results from the I/O thread to an event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

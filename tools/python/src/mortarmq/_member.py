@@ -1,7 +1,5 @@
 """A consumer as the application sees it: receiving, settling and closing. _membership.py talks to the broker."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 

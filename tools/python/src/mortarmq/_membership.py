@@ -1,10 +1,9 @@
 """Keeps a member in its group: joining, pulling, renewing leases, giving partitions back, and leaving."""
 
-from __future__ import annotations
-
 import math
 import os
-from typing import Any, Callable, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from ._assignment import Assignment
 from ._errors import JOIN_AGAIN, SEND_AGAIN, MortarError, Refused, describe, refusal

@@ -1,14 +1,12 @@
 """Messages as the application receives them."""
 
-from __future__ import annotations
-
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ._dead_letter import DeadLetter, decode_dead_letter
 from ._headers import NO_HEADERS, Headers
 
-UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+UNIX_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 MSG_TOMBSTONE = 8
 
 

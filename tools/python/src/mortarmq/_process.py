@@ -1,7 +1,5 @@
 """What happens to the clients of a process when it exits, forks or is interrupted."""
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import contextlib
@@ -9,7 +7,7 @@ import math
 import os
 import sys
 import time
-from typing import Iterator
+from collections.abc import Iterator
 
 from ._engine import Engine, running_engines
 from ._errors import TimedOut
@@ -78,7 +76,7 @@ def _flush(engines: list[Engine]) -> None:
 
 def _close_at_exit() -> None:
     try:
-        # Before Python 3.11, a second Ctrl-C ends asyncio.run without resuming the task that is closing.
+        # A second Ctrl-C can end an event loop without resuming the task that is closing.
         _close_all(_HURRIED_CLOSE_SECONDS if _is_hurried() or _cleanups else math.inf)
     except KeyboardInterrupt:
         _close_all(0.0)  # the remaining publishes get their errors

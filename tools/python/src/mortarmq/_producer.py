@@ -1,10 +1,8 @@
 """Publishing: looks topics up, routes each message to the lane of its partition, and enforces deadlines."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
-from typing import Callable
+from collections.abc import Callable
 
 from ._admin import Call
 from ._buffer import Buffer, Entry, Ignored

@@ -1,11 +1,10 @@
 """A reader without a group as the application sees it, for threads and for asyncio."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import weakref
-from typing import TYPE_CHECKING, Any, Callable
+from collections.abc import Callable
+from typing import Any, Self
 
 from ._arguments import deadline_after
 from ._base import BaseClient
@@ -16,9 +15,6 @@ from ._futures import Waiter
 from ._loop import Promise
 from ._messages import StoredMessage
 from ._reading import EndOfTopic, Reading
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 def _abandon_reading(engine: Engine, reading: Reading) -> None:

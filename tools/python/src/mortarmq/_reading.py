@@ -1,7 +1,5 @@
 """The I/O thread's side of a reader without a group. It has its own connection, because a waiting READ delays later responses."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 

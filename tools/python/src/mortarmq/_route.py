@@ -1,9 +1,7 @@
 """Chooses the address that a connection tries next, and the pause before it."""
 
-from __future__ import annotations
-
 import re
-from typing import Iterable
+from collections.abc import Iterable
 
 from ._loop import system_random
 from ._stream import TlsSettings

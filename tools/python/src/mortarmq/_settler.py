@@ -1,7 +1,5 @@
 """Sends a member's ACKs and NACKs, and resends them on the same connection while the broker asks for that."""
 
-from __future__ import annotations
-
 from ._errors import JOIN_AGAIN, SEND_AGAIN, Refused, deadline_error, final_error
 from ._link import Link, Response
 from ._loop import Loop, Promise, logger, retry_pause

@@ -1,16 +1,15 @@
 """Where a reader starts, or where a group is moved to."""
 
-from __future__ import annotations
-
+from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import Mapping, NamedTuple, Union
+from typing import NamedTuple
 
 from ._arguments import U64_MAX, check_choice, check_count
 from ._messages import UNIX_EPOCH
 from ._wire import ANY_PARTITION, PARTITIONS_MAX, START_POLICIES
 
-Sequences = Union[int, Mapping[int, int]]
-Moment = Union[datetime, float]
+Sequences = int | Mapping[int, int]
+Moment = datetime | float
 _YEAR_10000 = 253402300800
 
 

@@ -1,7 +1,5 @@
 """The client's token, which may be given as the contents of a token file. The rules are those of core/base/token_file.cc."""
 
-from __future__ import annotations
-
 import re
 
 from ._errors import refusal

@@ -1,7 +1,5 @@
 """The values that calls return."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Encodes requests and decodes responses of the wire protocol (docs/protocol.md). Those of queries are in _calls.py."""
 
-from __future__ import annotations
-
 import functools
 import struct
 from typing import NamedTuple

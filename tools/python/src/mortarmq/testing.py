@@ -1,7 +1,5 @@
 """Temporary brokers for an application's tests. The programs mortarmqd and sim must be on PATH."""
 
-from __future__ import annotations
-
 import json
 import os
 import secrets
@@ -10,12 +8,9 @@ import subprocess
 import tempfile
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import Self
 
 from ._client import Client
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 __all__ = ["Broker", "BrokerFailure", "FaultyCluster", "Server"]
 

@@ -4,6 +4,10 @@
 set(PROCESS_DIR ${CMAKE_SOURCE_DIR}/tests/process)
 # Starts the command of each test that listens on ports.
 set(OWN_NETWORK ${PROCESS_DIR}/lib/own_network.sh)
+# A test that uses PyPI packages requires the fixture python_packages. Its setup downloads, so it does not get a network of its own.
+set(PYTHON_PACKAGES python3 -B ${PROCESS_DIR}/lib/python_packages.py)
+add_test(NAME process.python_install_packages COMMAND ${PYTHON_PACKAGES})
+set_tests_properties(process.python_install_packages PROPERTIES TIMEOUT 900 FIXTURES_SETUP python_packages RESOURCE_LOCK pypi_cache LABELS full)
 
 # The real broker, from outside. Each suite is a test of its own; a broker that hangs must not hang the rest.
 file(GLOB PROCESS_SOURCES CONFIGURE_DEPENDS tests/process/*/*_test.cc tests/process/lib/mortarmqd.cc tests/process/lib/stalled_disk.cc)

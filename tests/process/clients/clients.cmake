@@ -14,6 +14,7 @@ add_test(NAME process.error_table COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tools/e
 add_test(NAME process.python_bundle COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tools/python/bundle --check)
 add_test(NAME process.python_api COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/python_api_test.py ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME process.python_package COMMAND python3 -B ${PROCESS_DIR}/clients/python_package_test.py ${CMAKE_BINARY_DIR}/bin)
+set_tests_properties(process.python_package PROPERTIES FIXTURES_REQUIRED python_packages)
 set(RUN_SCENARIOS python3 -B ${PROCESS_DIR}/clients/scenarios/run.py ${CMAKE_BINARY_DIR}/bin --jobs 4)
 set(PYTHON_DRIVER python3 -B ${PROCESS_DIR}/clients/scenarios/python_driver.py)
 add_test(NAME process.python_scenarios COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} -- ${PYTHON_DRIVER})

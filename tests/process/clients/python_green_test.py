@@ -18,7 +18,9 @@ import urllib.request
 
 from python_api_test import ROOT, BrokerTest
 
-PYTHON = "/usr/bin/python3"  # Debian's, which has these packages
+sys.path.insert(0, str(ROOT / "tests/process/lib"))
+from python_packages import directory_of
+
 WAIT_SECONDS = 90  # only a failing test waits this long
 PATCHES = {"gevent": "import gevent.monkey; gevent.monkey.patch_all()", "eventlet": "import eventlet; eventlet.monkey_patch()", None: ""}
 APPLICATION = """
@@ -42,8 +44,9 @@ def kill_group(process):
 
 
 class Green(BrokerTest):
-    def start(self, *arguments, **options):
-        process = self.enterContext(subprocess.Popen([PYTHON, "-B", *arguments], env={**os.environ, "PYTHONPATH": str(ROOT / "tools/python/src")},
+    def start(self, library, *arguments, **options):
+        path = f"{ROOT / 'tools/python/src'}:{directory_of(library)}"
+        process = self.enterContext(subprocess.Popen([sys.executable, "-B", *arguments], env=os.environ | {"PYTHONPATH": path},
                                                      text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True, **options))
         self.addCleanup(kill_group, process)
         return process
@@ -53,7 +56,8 @@ class Green(BrokerTest):
         (directory / "web.py").write_text(PATCHES[patch] + APPLICATION.format(address=self.broker.address.replace("127.0.0.1", "localhost")))
         with socket.create_server(("127.0.0.1", 0)) as listener:
             url = f"http://127.0.0.1:{listener.getsockname()[1]}/"
-            server = self.start("-m", "gunicorn", "--preload", "--workers", "2", "--worker-class", worker_class, "--bind", f"fd://{listener.fileno()}",
+            server = self.start("eventlet" if worker_class == "eventlet" else "gevent", "-m", "gunicorn", "--preload", "--workers", "2",
+                                "--worker-class", worker_class, "--bind", f"fd://{listener.fileno()}", "--no-control-socket",
                                 "web:application", cwd=directory, pass_fds=[listener.fileno()])
 
         def request(_):
@@ -84,7 +88,7 @@ class Green(BrokerTest):
         self.serve("gthread", None)
 
     def fork(self, library):
-        process = self.start("-c", PATCHES[library] + """\nif True:
+        process = self.start(library, "-c", PATCHES[library] + """\nif True:
             import os, sys, mortarmq
             client = mortarmq.Client(sys.argv[1])
             consumer = client.consume("t", "g")
@@ -109,7 +113,7 @@ class Green(BrokerTest):
     def test_close_does_not_wait_for_a_greenlet_that_has_ended(self):
         self.fill("a")
         for library in ("gevent", "eventlet"):
-            process = self.start("-c", PATCHES[library] + f"""\nif True:
+            process = self.start(library, "-c", PATCHES[library] + f"""\nif True:
                 import sys, mortarmq
                 with mortarmq.Client(sys.argv[1], close_timeout=None) as client:
                     consumer = client.consume("t", "g")

@@ -14,10 +14,9 @@ import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
 SOURCE = HERE.parents[2] / "tools/python"
-sys.path.insert(0, str(HERE / "scenarios"))
+sys.path[:0] = [str(HERE / "scenarios"), str(HERE.parent / "lib")]
+from python_packages import directory_of
 from world import World, numbers
-
-PYTHON = "/usr/bin/python3"  # Debian's, which has its pip, setuptools and wheel
 
 
 class Package(unittest.TestCase):
@@ -27,15 +26,16 @@ class Package(unittest.TestCase):
         shutil.copytree(SOURCE, self.repository / "tools/python", ignore=shutil.ignore_patterns("build", "*.egg-info"))
 
     def pip(self, command, *arguments):
-        subprocess.run([PYTHON, "-m", "pip", "--isolated", "--quiet", "--no-cache-dir", "--disable-pip-version-check", command,
-                        "--no-index", "--no-build-isolation", *arguments], cwd=self.work, check=True)
+        subprocess.run([sys.executable, "-m", "pip", "--isolated", "--quiet", "--no-cache-dir", "--disable-pip-version-check", command,
+                        "--no-index", "--no-build-isolation", *arguments], cwd=self.work, check=True,
+                       env=os.environ | {"PYTHONPATH": str(directory_of("setuptools"))})
 
     def check_example(self):
         shutil.copy(SOURCE / "examples/orders.py", self.work)
         shutil.rmtree(self.repository)
         world = self.enterContext(World(sys.argv[1], None))
         world.start(nodes=3)
-        command = [PYTHON, "-S", "orders.py", ",".join(node.address for node in world.nodes)]
+        command = [sys.executable, "-S", "orders.py", ",".join(node.address for node in world.nodes)]
         example = self.enterContext(subprocess.Popen(command, cwd=self.work, env={**os.environ, "PYTHONPATH": str(self.site)},
                                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
         self.addCleanup(example.kill)
@@ -56,7 +56,7 @@ class Package(unittest.TestCase):
                          ["mortarmq", "mortarmq", "pytest_mortarmq.py"])
         self.assertTrue((self.site / "mortarmq/py.typed").exists())
         metadata, = self.site.glob("*.dist-info")
-        self.assertIn("License: Apache-2.0", (metadata / "METADATA").read_text())
+        self.assertIn("License-Expression: Apache-2.0", (metadata / "METADATA").read_text())
         self.assertEqual([path.read_text() for path in metadata.rglob("LICENSE")], [(HERE.parents[2] / "LICENSE").read_text()])
         self.check_example()
 

@@ -4,15 +4,16 @@
 import os
 import re
 import shutil
+import sys
 import tempfile
 from pathlib import Path
 
 import install_clients
 from comparison.commands import call
 from kafka_case import BIN, KafkaCase, main
+from python_packages import directory_of
 
 SOURCE = Path(__file__).resolve().parents[3]
-PYTHON = "/usr/bin/python3"  # Debian's, which has pytest and setuptools
 PATH = f"{BIN}:{os.environ['PATH']}"
 GUIDE = "\n".join(re.findall(r"```python\n(.*?)```", (SOURCE / "docs/testing-applications.md").read_text(), re.DOTALL))
 
@@ -119,13 +120,14 @@ class Pytest(KafkaCase):
         work = Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.site = work / "site"
         shutil.copytree(SOURCE / "tools/python", work / "source", ignore=shutil.ignore_patterns("build", "*.egg-info"))
-        call(PYTHON, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--target", cls.site, work / "source")
+        call(sys.executable, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--target", cls.site, work / "source",
+             env={"PYTHONPATH": str(directory_of("setuptools"))})
 
     def pytest(self, source, *arguments, **expected):
         (self.root / "test_application.py").write_text(source)
-        client = self.installed(install_clients.python_path, "confluent-kafka", install_clients.CONFLUENT_KAFKA_VERSION)
-        output = self.run_program("env", "-C", self.root, f"PATH={PATH}", f"PYTHONPATH={self.site}:{client}", f"TMPDIR={self.root}", PYTHON, "-m",
-                                  "pytest", "--strict-markers", *arguments, **expected)
+        libraries = f"{self.site}:{directory_of('pytest')}:{directory_of('confluent_kafka')}"
+        output = self.run_program("env", "-C", self.root, f"PATH={PATH}", f"PYTHONPATH={libraries}", f"TMPDIR={self.root}", sys.executable,
+                                  "-m", "pytest", "--strict-markers", *arguments, **expected)
         self.assertEqual(list(self.root.glob("mortarmq-*")), [])
         return output
 
@@ -165,11 +167,11 @@ class Examples(KafkaCase):
         return call(*command, cwd=self.root / name, env={"PATH": PATH, "CGO_ENABLED": "0", "JAVA_TOOL_OPTIONS": "-XX:TieredStopAtLevel=1"})
 
     def test_junit(self):
-        self.installed(install_clients.require, "mvn", "run tools/deps --test")
+        self.installed(install_clients.require, "mvn", install_clients.JAVA_ADVICE)
         self.assertIn("Tests run: 1, Failures: 0, Errors: 0, Skipped: 0", self.run_example("junit", "mvn", "--batch-mode", "test"))
 
     def test_go(self):
-        self.installed(install_clients.require, "go", "conda-forge has it")
+        self.installed(install_clients.require, "go", "install Go 1.27")
         self.installed(install_clients.go_programs)  # skips the test if Go is too old
         self.assertIn("--- PASS: TestOrderArrives", self.run_example("go", "go", "test", "-v", "-vet=off"))
 

@@ -7,6 +7,7 @@ and its tests are skipped. A failed download or build is an error.
 
 import functools
 import hashlib
+import importlib.util
 import re
 import shutil
 import sys
@@ -14,18 +15,20 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parents[2] / "tools/dev"))
+sys.path.append(str(HERE.parent / "lib"))
 from comparison import install
 from comparison.commands import Missing, call
+from python_packages import CONFLUENT_KAFKA_VERSION, directory_with
 
 DRIVERS = HERE / "clients"
 EXAMPLES = HERE.parents[2] / "tools/kafka-examples"
 JAVA_4_VERSION = install.KAFKA_VERSION
 JAVA_3_VERSION = "3.9.2"
-CONFLUENT_KAFKA_VERSION = "2.16.2"
 KAFKA_PYTHON_3_VERSION = "3.0.13"
 KAFKA_PYTHON_2_VERSION = "2.0.2"
 KAFKAJS_VERSION = "2.2.4"
 # clients/go/go.mod has the versions of franz-go and sarama.
+JAVA_ADVICE = "install JDK 25 and Maven 3.10"
 
 
 class Unavailable(Exception):
@@ -49,8 +52,8 @@ def cached(name, installer, advice, fill):
 
 def jars(version, artifact):
     """Returns a class path with this artifact of Apache Kafka, its dependencies and a logger."""
-    require("java", "run tools/deps --test")
-    require("mvn", "run tools/deps --test")
+    require("java", JAVA_ADVICE)
+    require("mvn", JAVA_ADVICE)
     return f"{install.kafka_libraries(artifact, version)}/*"
 
 
@@ -66,8 +69,8 @@ def example_class_path(name):
         shutil.copytree(source, into, ignore=shutil.ignore_patterns("target"))
         call("mvn", "--batch-mode", "--quiet", cwd=into)
 
-    require("javac", "run tools/deps --test")
-    built = cached(f"kafka-example-{name}-{fingerprint([source / 'pom.xml', *source.glob('src/*')])}", "mvn", "run tools/deps --test", build)
+    require("javac", JAVA_ADVICE)
+    built = cached(f"kafka-example-{name}-{fingerprint([source / 'pom.xml', *source.glob('src/*')])}", "mvn", JAVA_ADVICE, build)
     return f"{built}/target/classes:{built}/target/dependency/*"
 
 
@@ -77,19 +80,19 @@ def broker_class_path():
 
 def java_class_path(version, program="Driver"):
     source, libraries = DRIVERS / f"{program}.java", jars(version, "kafka-clients")
-    classes = cached(f"kafka-java-driver-{version}-{fingerprint([source])}", "javac", "run tools/deps --test",
+    classes = cached(f"kafka-java-driver-{version}-{fingerprint([source])}", "javac", JAVA_ADVICE,
                      lambda into: call("javac", "-cp", libraries, "-d", into, source))
     return f"{classes}:{libraries}"
 
 
 def python_path(package, version):
-    return cached(f"{package}-{version}-{sys.implementation.cache_tag}", "pip3", "run tools/deps --test",
-                  lambda into: call(sys.executable, "-m", "pip", "install", "--only-binary", ":all:", "--target", into,
-                                    f"{package}=={version}"))
+    if not importlib.util.find_spec("pip"):
+        raise Unavailable("pip is missing: run python3 -m ensurepip")
+    return directory_with({package: version})
 
 
 def node_path():
-    return cached(f"kafkajs-{KAFKAJS_VERSION}", "npm", "install Debian's npm or a release of Node.js",
+    return cached(f"kafkajs-{KAFKAJS_VERSION}", "npm", "install Node.js 26 with npm",
                   lambda into: call("npm", "install", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix", into,
                                     f"kafkajs@{KAFKAJS_VERSION}")) / "node_modules"
 
@@ -97,7 +100,7 @@ def node_path():
 def go_programs():
     source = DRIVERS / "go"
     needed = re.search(r"^go 1\.(\d+)", (source / "go.mod").read_text(), re.MULTILINE)[1]
-    advice = f"install Go 1.{needed} or later (conda-forge has it)"
+    advice = f"install Go 1.{needed} or later"
 
     def build(into):
         if int(re.search(r"go1\.(\d+)", call("go", "version"))[1]) < int(needed):
@@ -113,8 +116,8 @@ def java(class_path, *properties):
             "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", *properties, "-cp", class_path]
 
 
-def python(driver, package, version):
-    return ["env", f"PYTHONPATH={python_path(package, version)}", sys.executable, "-B", DRIVERS / driver]
+def python(driver, package, version, interpreter=sys.executable):
+    return ["env", f"PYTHONPATH={python_path(package, version)}", interpreter, "-B", DRIVERS / driver]
 
 
 # Each function returns the command of a driver. clients/README.md describes their interface.
@@ -126,7 +129,8 @@ DRIVER_COMMANDS = {
     "kcat": lambda: [sys.executable, "-B", DRIVERS / "kcat_driver.py"],
     "confluent_kafka": lambda: python("confluent_kafka_driver.py", "confluent-kafka", CONFLUENT_KAFKA_VERSION),
     "kafka_python3": lambda: python("kafka_python_driver.py", "kafka-python", KAFKA_PYTHON_3_VERSION),
-    "kafka_python2": lambda: python("kafka_python_driver.py", "kafka-python", KAFKA_PYTHON_2_VERSION),
+    # This release is old on purpose. Python 3.12 and later cannot import it, so it runs with Debian's.
+    "kafka_python2": lambda: python("kafka_python_driver.py", "kafka-python", KAFKA_PYTHON_2_VERSION, "/usr/bin/python3"),
     "kafkajs": lambda: ["env", f"NODE_PATH={node_path()}", "node", DRIVERS / "kafkajs_driver.cjs"],
     "franz_go": lambda: [go_programs() / "franz"],
     "sarama": lambda: [go_programs() / "sarama"],

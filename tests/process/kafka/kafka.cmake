@@ -77,7 +77,7 @@ endif()
 
 # It downloads, so it does not get a network of its own.
 add_test(NAME process.kafka_install_clients COMMAND python3 -B ${KAFKA_TESTS}/install_clients.py)
-set_tests_properties(process.kafka_install_clients PROPERTIES TIMEOUT 1800 FIXTURES_SETUP kafka_clients)
+set_tests_properties(process.kafka_install_clients PROPERTIES TIMEOUT 1800 FIXTURES_SETUP kafka_clients RESOURCE_LOCK pypi_cache)
 set_tests_properties(process.kafka_status process.kafka_install_clients PROPERTIES LABELS full)
 
 foreach(client java4 java3 kcat confluent_kafka confluent_kafka_idempotent kafka_python3 kafka_python2 kafkajs franz_go sarama
@@ -138,7 +138,8 @@ mortar_kafka_client_test(upgrade upgrade_test.py ${CMAKE_BINARY_DIR}/released/a8
 set_tests_properties(process.kafka_upgrade PROPERTIES DEPENDS process.rolling_upgrade_from_format_3)
 mortar_kafka_test(topic_id_upgrade topic_id_upgrade_test.py ${CMAKE_BINARY_DIR}/released/f2fc68a/build/bin)
 set_tests_properties(process.kafka_topic_id_upgrade PROPERTIES DEPENDS process.rolling_upgrade_from_format_4 LABELS full)
-mortar_kafka_client_test(pytest_fixture fixtures_test.py Pytest)
+mortar_kafka_test(pytest_fixture fixtures_test.py Pytest)
+set_tests_properties(process.kafka_pytest_fixture PROPERTIES FIXTURES_REQUIRED python_packages LABELS full)
 # Maven and Go download, so they need the machine's network.
 add_test(NAME process.kafka_junit_and_go COMMAND python3 -B ${KAFKA_TESTS}/fixtures_test.py ${CMAKE_BINARY_DIR}/bin Examples)
 set_tests_properties(process.kafka_junit_and_go PROPERTIES TIMEOUT 900 SKIP_RETURN_CODE 77 FIXTURES_REQUIRED kafka_clients LABELS full)

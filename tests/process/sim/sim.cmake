@@ -11,7 +11,8 @@ add_test(NAME process.sim_serve COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGE
 add_test(NAME process.sim_serve_swarm COMMAND ${PROCESS_DIR}/sim/serve_test.sh $<TARGET_FILE:sim> 8 swarm 30s)
 add_test(NAME process.sim_serve_kafka COMMAND ${PROCESS_DIR}/sim/serve_kafka_test.sh $<TARGET_FILE:sim>)
 add_test(NAME process.sim_tutorial COMMAND ${PROCESS_DIR}/sim/tutorial_test.sh $<TARGET_FILE:sim>)
-add_test(NAME process.sim_tutorial_kafka COMMAND ${PROCESS_DIR}/sim/tutorial_kafka_test.sh $<TARGET_FILE:sim>)
+add_test(NAME process.sim_tutorial_kafka COMMAND ${PYTHON_PACKAGES} confluent_kafka ${PROCESS_DIR}/sim/tutorial_kafka_test.sh $<TARGET_FILE:sim>)
+set_tests_properties(process.sim_tutorial_kafka PROPERTIES FIXTURES_REQUIRED python_packages)
 set_tests_properties(process.sim_handler process.sim_serve process.sim_serve_swarm process.sim_serve_kafka process.sim_tutorial
   process.sim_tutorial_kafka PROPERTIES TIMEOUT 900)
 set_tests_properties(process.sim_serve_swarm process.sim_serve_kafka process.sim_tutorial process.sim_tutorial_kafka

@@ -1,11 +1,12 @@
 #!/bin/bash
 # Follows docs/tutorial-kafka.md: writes its programs, runs its commands, and checks what the page claims of each.
+# python3 must find confluent_kafka.
 set -uo pipefail
 # shellcheck source=../lib/common.sh
 . "$(dirname "$0")/../lib/common.sh"
 
 [ $# -eq 1 ] || { echo "usage: tutorial_kafka_test.sh SIM" >&2; exit 2; }
-PATH=$(dirname "$(realpath "$1")"):/usr/bin:$PATH
+PATH=$(dirname "$(realpath "$1")"):$PATH
 page=$repo_root/docs/tutorial-kafka.md
 make_work_dir
 cd "$work" || exit 2

@@ -5,7 +5,8 @@ set -uo pipefail
 . "$(dirname "$0")/../lib/common.sh"
 
 [ $# -eq 1 ] || [ $# -eq 2 ] || { echo "usage: tutorial_test.sh SIM [SEEDS_OF_THE_LAST_SWEEP]" >&2; exit 2; }
-PATH=$(dirname "$(realpath "$1")"):/usr/bin:$PATH
+# The sweeps start Python thousands of times, so this bypasses a version manager's wrapper.
+PATH=$(dirname "$(realpath "$1")"):$(python3 -c 'import os, sys; print(os.path.dirname(sys.executable))'):$PATH
 seeds=${2:-1000}
 page=$repo_root/docs/tutorial-double-charge.md
 make_work_dir

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """The commands that change a cluster's nodes. usage: member_changes_test.py BIN_DIRECTORY [TEST...]"""
 
-import ctypes
 import json
+import os
 import pathlib
 import re
 import select
@@ -20,8 +20,6 @@ from changing_cluster import change_arguments, edit_config, start_new_node
 from cluster_case import BIN, ClusterCase
 from cluster_init_test import free_port_range
 from local_cluster import ROOT_TOKEN, wait_until
-
-CLONE_NEWNET = 0x40000000
 
 
 class MemberCase(ClusterCase):
@@ -254,10 +252,11 @@ class Addresses(MemberCase):
 
     def setUp(self):
         original = self.enterContext(pathlib.Path("/proc/self/ns/net").open("rb"))
-        libc = ctypes.CDLL(None)
-        if libc.unshare(CLONE_NEWNET) != 0:
+        try:
+            os.unshare(os.CLONE_NEWNET)
+        except OSError:
             self.skipTest("this needs network namespaces")
-        self.addCleanup(libc.setns, original.fileno(), CLONE_NEWNET)
+        self.addCleanup(os.setns, original, os.CLONE_NEWNET)
         self.run_program("ip", "-batch", "-", input=f"link set lo up\naddr add {self.HOST}/32 dev lo\n")
 
     def expect_refusal(self, own_host, new_host, reason):

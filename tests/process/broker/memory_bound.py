@@ -4,8 +4,6 @@
 All clients publish a message at once, then consume it at once, then read it at once, each on a topic of its own.
 The disk needs room for three copies of every message.
 """
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -1,6 +1,6 @@
 """A file system on a loop device, whose power a test can cut. It needs root."""
 
-import ctypes
+import contextlib
 import fcntl
 import os
 import pathlib
@@ -8,12 +8,12 @@ import struct
 import subprocess
 
 FS_IOC_SHUTDOWN, WITHOUT_LOG_FLUSH = 0x8004587D, 2
-CLONE_NEWNS = 0x20000
 
 
 def use_own_mounts():
     """A mount namespace that another test creates would copy these mounts, and a copy keeps a file system shut down after it is unmounted."""
-    if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
+    with contextlib.suppress(OSError):
+        os.unshare(os.CLONE_NEWNS)
         subprocess.run(["mount", "--make-rprivate", "/"], check=True)
 
 

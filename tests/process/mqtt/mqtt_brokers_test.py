@@ -90,14 +90,14 @@ class Scenario(unittest.TestCase):
         self.mqtt_port, self.client_port, self.admin_port, self.health_port = free_ports(4)
         self.group_count = 0
 
-    def start(self, name: str, *command: str | Path) -> "subprocess.Popen[bytes]":
+    def start(self, name: str, *command: str | Path) -> subprocess.Popen[bytes]:
         with open(self.work / f"{name}.log", "ab") as log:
             process = subprocess.Popen(command, stdout=log, stderr=log)
         self.addCleanup(self.kill, process)
         return process
 
     @staticmethod
-    def kill(process: "subprocess.Popen[bytes]") -> None:
+    def kill(process: subprocess.Popen[bytes]) -> None:
         process.kill()
         process.wait()
 
@@ -112,7 +112,7 @@ class Scenario(unittest.TestCase):
                 self.fail(f"waited in vain for {what}\n{self.log('bridge')[-3000:]}\n{self.log('mqtt')[-1000:]}")
             time.sleep(0.05)
 
-    def start_mosquitto(self, *lines: str) -> "subprocess.Popen[bytes]":
+    def start_mosquitto(self, *lines: str) -> subprocess.Popen[bytes]:
         settings = [f"listener {self.mqtt_port} 127.0.0.1", "allow_anonymous true", "log_type all", *lines]
         if os.getuid() == 0:
             settings.append("user root")
@@ -129,7 +129,7 @@ class Scenario(unittest.TestCase):
         self.start("mqtt", system_program("nats-server"), "-c", self.work / "nats.conf")
         self.wait_for("nats-server", lambda: "Server is ready" in self.log("mqtt"))
 
-    def start_cluster(self) -> "subprocess.Popen[bytes]":
+    def start_cluster(self) -> subprocess.Popen[bytes]:
         config = self.work / "broker.json"
         if not config.exists():
             ports = {"listen_client": self.client_port, "listen_admin": self.admin_port, "listen_peer": free_ports(1)[0]}
@@ -153,7 +153,7 @@ class Scenario(unittest.TestCase):
 
     def start_bridge(
         self, inbound: list[dict[str, object]] | None = None, **mqtt: object
-    ) -> "subprocess.Popen[bytes]":
+    ) -> subprocess.Popen[bytes]:
         process = self.start("bridge", BIN / "mqtt-bridge", "--config", self.write_bridge_config(inbound, **mqtt))
         self.wait_for("a healthy bridge", self.is_healthy)
         return process
@@ -176,7 +176,7 @@ class Scenario(unittest.TestCase):
         lines = self.get("/metrics").splitlines()
         return next((int(line.split()[1]) for line in lines if line.startswith(f"mqtt_bridge_{name} ")), 0)
 
-    def run_program(self, name: str, *arguments: str | Path, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+    def run_program(self, name: str, *arguments: str | Path, stdin: str = "") -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [BIN / name, *arguments], input=stdin, capture_output=True, text=True, timeout=PATIENCE_S, check=False
         )
@@ -492,7 +492,7 @@ class NatsBacklog(Scenario):
 
 
 class Files(Scenario):
-    def check(self, inbound: dict[str, object], mqtt_topic: str) -> "subprocess.CompletedProcess[str]":
+    def check(self, inbound: dict[str, object], mqtt_topic: str) -> subprocess.CompletedProcess[str]:
         path = self.write_bridge_config([inbound])
         path.write_text(path.read_text().replace("devices/{key}/command", mqtt_topic), encoding="utf-8-sig")
         return self.run_program("mqtt-bridge", "--config", path, "--check-config")

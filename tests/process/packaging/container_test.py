@@ -5,7 +5,6 @@ An instruction or a service key that this file does not know fails the test. Exi
 """
 
 import argparse
-import ctypes
 import dataclasses
 import json
 import os
@@ -28,7 +27,6 @@ CONTAINER = SOURCE / "tools/container"
 SYSTEM_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 APPLIED_KEYS = {"image", "environment", "volumes", "entrypoint", "command", "ports", "read_only", "cap_drop", "security_opt"}
 ENGINE_KEYS = {"restart", "stop_grace_period", "ulimits", "profiles"}
-CLONE_NEWNET = 0x40000000
 SKIPPED = 77
 
 
@@ -221,7 +219,7 @@ def main() -> int:
         image = build_image(work / "image", work / "package")
         assert (image.root / "etc/ssl/certs/ca-certificates.crt").stat().st_size > 0, "--tls needs the system's authorities"
         # Building needed the machine's network, and the services must not touch it.
-        assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0
+        os.unshare(os.CLONE_NEWNET)
         run_services(image, services)
         return 0
     has_tools = all(shutil.which(tool) for tool in ("debootstrap", "docker-compose", "dpkg-shlibdeps"))

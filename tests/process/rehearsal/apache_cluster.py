@@ -38,7 +38,7 @@ class Broker:
     file of each peer resolves that name to the address on which that peer's relays listen.
     """
 
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
 
     def __init__(self, root: Path, number: int) -> None:
         self.number, self.name, self.relay_host = number, f"broker{number}", f"127.0.1.{number}"
@@ -49,7 +49,7 @@ class Broker:
         return [*install_clients.java(install_clients.broker_class_path(), "-Xmx1g", f"-Djdk.net.hosts.file={self.hosts}",
                                       "-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "-Dorg.slf4j.simpleLogger.showDateTime=true")]
 
-    def configure(self, brokers: list["Broker"], generated: GeneratedFiles) -> None:
+    def configure(self, brokers: list[Broker], generated: GeneratedFiles) -> None:
         hosts = {each.name: self.relay_host for each in brokers} | dict.fromkeys((self.name, socket.gethostname()), "127.0.0.1")
         self.hosts.write_text("".join(f"{address} {name}\n" for name, address in hosts.items()))
         files = generated.of_node(self.number)
@@ -132,7 +132,7 @@ class ApacheCluster:
         assert not leader.is_active_controller(), "the controller changed before the fault"
         return leader
 
-    def start_producer(self, topic: str, log: IO[str]) -> "subprocess.Popen[bytes]":
+    def start_producer(self, topic: str, log: IO[str]) -> subprocess.Popen[bytes]:
         return subprocess.Popen(["kcat", "-P", "-E", "-b", self.bootstrap, "-t", topic, *(f"-X{line}" for line in self.login)],
                                 stdin=subprocess.PIPE, stderr=log)
 

@@ -22,11 +22,11 @@ class GeneratedCluster(SlowCluster):
                         "tls_client": "off", "tls_admin": "off", "tls_peer": "off"}
             node.config.write_text(json.dumps(json.loads(node.config.read_text()) | security))
 
-    def popen(self, *arguments: object, **options: Any) -> "subprocess.Popen[bytes]":
+    def popen(self, *arguments: object, **options: Any) -> subprocess.Popen[bytes]:
         return LocalCluster.popen(self, *arguments, **options)
 
     def create_topic(self, topic: str, partition_count: int) -> None:
         self.cli("topics", "create", topic, "--partitions", partition_count)
 
-    def start_producer(self, topic: str, log: IO[str]) -> "subprocess.Popen[bytes]":
+    def start_producer(self, topic: str, log: IO[str]) -> subprocess.Popen[bytes]:
         return self.popen("produce", topic, "--outstanding", 128, stdin=subprocess.PIPE, stderr=log)

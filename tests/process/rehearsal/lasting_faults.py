@@ -42,7 +42,7 @@ class Fault:
         leader = self.cluster.leader()
         return next(node for node in self.cluster.nodes if node is not leader)
 
-    def start_bulk_producer(self) -> "subprocess.Popen[bytes]":
+    def start_bulk_producer(self) -> subprocess.Popen[bytes]:
         self.cluster.create_topic(BULK_TOPIC, 1)
         with (self.cluster.root / "bulk.log").open("w") as log:
             return self.cluster.start_producer(BULK_TOPIC, log)
@@ -96,7 +96,7 @@ class SlowLeader(Fault):
     def prepare(self) -> None:
         in_thread(self.offer_load, self.start_bulk_producer())
 
-    def offer_load(self, producer: "subprocess.Popen[bytes]") -> None:
+    def offer_load(self, producer: subprocess.Popen[bytes]) -> None:
         assert producer.stdin
         with contextlib.suppress(BrokenPipeError), producer:
             while not self.ended.wait(1 / (2 * BULK_LINES_PER_MIB)):

@@ -18,7 +18,7 @@ JOB_SECONDS = (0, 0.02, 0.5)
 
 
 class JobClient(Application):
-    def __init__(self, name: str, queue: "WorkQueue", role: str, *arguments: object) -> None:
+    def __init__(self, name: str, queue: WorkQueue, role: str, *arguments: object) -> None:
         super().__init__(f"{queue.name}.{name}", queue.cluster, queue.audit)
         self.stopping = threading.Event()
         library = install_clients.python_path("confluent-kafka", install_clients.CONFLUENT_KAFKA_VERSION)

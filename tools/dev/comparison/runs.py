@@ -66,7 +66,7 @@ class Runner:
             dataclasses.replace(self, warm_up_seconds=self.jvm_warm_up_seconds / JVM_WARM_UP_FACTOR).prepare_share(topic)()
             topic.release()
 
-    def prepare(self, topic: "Topic") -> Callable[[], Report]:
+    def prepare(self, topic: Topic) -> Callable[[], Report]:
         """Warms the cluster up, or writes the backlog. Returns the run to measure."""
         action = topic.case.shape.action
         first: Figures = {}
@@ -81,7 +81,7 @@ class Runner:
                 first = {"first_p99_ms": latencies(warm_up["measured"][-1])["p99_ms"]}
         return lambda: topic.generate(action, self.seconds, count) | {"count_max": count, "figures": first}
 
-    def prepare_events(self, topic: "Topic") -> Callable[[], Report]:
+    def prepare_events(self, topic: Topic) -> Callable[[], Report]:
         shape = topic.case.shape
         kcat = Kcat(topic.cluster, topic.name, shape)
         topic.create()
@@ -93,7 +93,7 @@ class Runner:
         kcat.input_file(count)
         return lambda: kcat.produce(count, topic.count) | {"count_max": count_max}
 
-    def prepare_java(self, topic: "Topic") -> Callable[[], Report]:
+    def prepare_java(self, topic: Topic) -> Callable[[], Report]:
         shape = topic.case.shape
         tools = topic.java_tools()
         topic.create()
@@ -107,7 +107,7 @@ class Runner:
         topic.add(tools.produce(count, warm_up_count))
         return lambda: tools.consume(topic.count)
 
-    def prepare_exactly_once(self, topic: "Topic") -> Callable[[], Report]:
+    def prepare_exactly_once(self, topic: Topic) -> Callable[[], Report]:
         shape, client = topic.case.shape, topic.exactly_once()
         topic.create()
         if shape.action == "transact":
@@ -122,7 +122,7 @@ class Runner:
         client.process(topic.count)
         return lambda: client.restore(count)
 
-    def prepare_share(self, topic: "Topic") -> Callable[[], Report]:
+    def prepare_share(self, topic: Topic) -> Callable[[], Report]:
         shape = topic.case.shape
         client = ShareGroups(topic.cluster, topic.name, shape)
         topic.create()
@@ -165,7 +165,7 @@ class Runner:
         topic.release()
         return figures
 
-    def read_back(self, topic: "Topic", reader: str, is_long: bool) -> Figures:
+    def read_back(self, topic: Topic, reader: str, is_long: bool) -> Figures:
         """Reads the topic once, or again and again. MortarMQ writes past the page cache, so its files are evicted each time."""
         def read_for(read_all: Callable[[], None], seconds: float, uncached: list[Path]) -> list[float]:
             times: list[float] = []

@@ -24,7 +24,7 @@ class Run:
     case: Case
     figures: dict[str, float]  # empty if it failed
 
-    def part(self, name: str) -> "Run":
+    def part(self, name: str) -> Run:
         """With the figures whose keys begin with the name and a dot."""
         return Run(self.peer, self.case, {key.partition(".")[2]: value for key, value in self.figures.items() if key.startswith(f"{name}.")})
 

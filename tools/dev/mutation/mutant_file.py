@@ -62,7 +62,7 @@ class Edit:
     after: str
 
     @staticmethod
-    def parse(paragraph: str) -> "Edit":
+    def parse(paragraph: str) -> Edit:
         parts = re.fullmatch(r"((?: .*\n)*)((?:-.*\n)*)((?:\+.*\n)*)((?: .*\n)*)", paragraph + "\n")
         if not parts or not (parts[2] or parts[3]):
             raise Broken("an edit is context lines (' '), removed lines ('-'), added lines ('+') and context lines, in this order; "

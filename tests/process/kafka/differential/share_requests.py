@@ -48,7 +48,7 @@ class ShareGroup(Group):
             time.sleep(0.02)
         return response | {"epoch": response["epoch"] > 0}
 
-    def consumer(self, member: str) -> "ShareSession":
+    def consumer(self, member: str) -> ShareSession:
         self.enter(member)
         return ShareSession(self, member)
 

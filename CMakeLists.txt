@@ -37,6 +37,11 @@ if(MORTAR_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
 endif()
 find_program(MORTAR_MOLD mold)
 if(MORTAR_MOLD)
+  # Debian 13's mold cannot read a linker script that GCC 16 gives it.
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=mold MORTAR_MOLD_LINKS)
+endif()
+if(MORTAR_MOLD AND MORTAR_MOLD_LINKS)
   add_link_options(-fuse-ld=mold)
 endif()
 

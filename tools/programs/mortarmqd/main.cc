@@ -190,7 +190,7 @@ mortar::RealEnvOptions env_options(const Config& config) {
         mortar::ThreadPool file_thread(env.scheduler(), 1);
         mortar::RunningFile running_file(env.env(), config.data_dir);
         mortar::Reloader reloader(env, file_thread, settings, loaded, tls);
-        std::optional<mortar::Broker> broker;
+        std::unique_ptr<mortar::Broker> broker;
         mortar::BrokerOptions options;
         options.config = config;
         options.is_dev = arguments.settings.dev;
@@ -212,7 +212,7 @@ mortar::RealEnvOptions env_options(const Config& config) {
                 test_mode->run(fiber, env.env(), config, *broker);
             });
         };
-        broker.emplace(broker_env, std::move(options));
+        broker = std::make_unique<mortar::Broker>(broker_env, std::move(options));
         const Result<void> caught =
             env.scheduler().catch_signals({SIGTERM, SIGINT, SIGHUP}, [&](int number) {
                 if (number == SIGHUP) return reloader.request();

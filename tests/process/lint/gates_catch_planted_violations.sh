@@ -105,7 +105,7 @@ done
 
 compile() {
     printf '%s\n' "$2" >"$work/$1.cc"
-    "${CXX:-c++}" -std=c++20 -O1 -c "$work/$1.cc" -o "$work/$1.cc.o" || fail "does not compile: $2"
+    "${CXX:-c++}" -std=c++23 -O1 -c "$work/$1.cc" -o "$work/$1.cc.o" || fail "does not compile: $2"
 }
 # impure SOURCE WORD: an archive member of its own each.
 words=()

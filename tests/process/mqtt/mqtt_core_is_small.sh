@@ -15,7 +15,7 @@ bytes_max=16384
 allowed='mem(cpy|move|set|cmp)|_GLOBAL_OFFSET_TABLE_'  # the linker makes the table
 
 make_work_dir
-compile() { "$compiler" -std=c++20 -Os -I. -c -x c++ "$1" -o "$work/$2.o"; }
+compile() { "$compiler" -std=c++23 -Os -I. -c -x c++ "$1" -o "$work/$2.o"; }
 compiler=$2
 compile core/mqtt/packet.cc packet
 compile core/mqtt/client.cc client

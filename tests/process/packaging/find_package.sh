@@ -43,6 +43,10 @@ grep -qF "$addr" "$work/app/main.cc" || fail "docs/cpp.md shows no program that 
 grep -rqF "$(cd "$(dirname "$0")/../../.." && pwd)" "$work/prefix/lib/cmake" "$work/prefix/lib/"*/cmake 2>/dev/null &&
     fail "the installed package points into the source tree"
 grep -qE '^#include "|boost' "$work/prefix/include/mortarmq/client.h" && fail "the installed header needs more than the standard library"
+for standard in 17 20; do
+    "${CXX:-c++}" -std=c++$standard -Wall -Wextra -Wpedantic -Werror -fsyntax-only -I"$work/prefix/include" -x c++ - <<<'#include <mortarmq/client.h>' ||
+        fail "the installed header does not compile as C++$standard"
+done
 
 app=$work/app/build/app
 output=$(timeout 60 "$app")

@@ -81,7 +81,7 @@ def main():
             planted = [site for site in sites if site.kind == kind]
             with open(program + ".cc", "w", encoding="utf-8") as file:
                 file.write(AROUND + tool.rewrite("act.cc", SOURCE, planted))
-            subprocess.run([sys.argv[2], "-std=c++20", "-Wall", "-Wextra", "-Werror", program + ".cc", "-o", program], check=True)
+            subprocess.run([sys.argv[2], "-std=c++23", "-Wall", "-Wextra", "-Werror", program + ".cc", "-o", program], check=True)
             for site in [None, *planted]:
                 said = subprocess.run([program, str(site.id if site else 0)], check=True, stdout=subprocess.PIPE).stdout.decode()
                 right = expected[site.line, kind] if site else "a//;bcdz"

@@ -115,7 +115,7 @@ class Switches(InDirectory):
         self.write("core/base/assert.cc", "")
         for path, text in with_switches([self.mutant(name, change) for name, change, _ in self.CHANGES]).items():
             self.write(path, text)
-        subprocess.run(["c++", "-std=c++20", "-I.", "-o", "program", "core/main.cc", "core/base/assert.cc"], cwd=self.root, check=True)
+        subprocess.run(["c++", "-std=c++23", "-I.", "-o", "program", "core/main.cc", "core/base/assert.cc"], cwd=self.root, check=True)
         self.assertEqual(self.run_program(MORTAR_MUTANT_HITS=str(self.root / "hits")).stdout, "1122 line 16")
         self.assertEqual((self.root / "hits").read_text(), "statement 3\ninitializer 2\nlabel 1\ntwo-blocks 1\nbraces 1\n")
         for name, _, total in self.CHANGES:

@@ -11,7 +11,7 @@
 
 namespace mortar {
 
-enum class SpareUse : std::uint8_t { ELECTION_OR_METADATA, PARTITION, METADATA_LOG, JOURNAL };
+enum class SpareUse : std::uint8_t { ELECTION_OR_METADATA, PARTITION, CATALOG_LOG, JOURNAL };
 
 namespace {
 
@@ -25,7 +25,7 @@ constexpr std::uint64_t NEW_LOG_ROOM_BYTES = 8u << 10;
 std::optional<SpareUse> spare_use_of(std::string_view path) {
     if (!path.ends_with(TMP_SUFFIX)) return std::nullopt;
     path.remove_suffix(TMP_SUFFIX.size());
-    if (path == "metadata/log") return SpareUse::METADATA_LOG;
+    if (path == "metadata/log") return SpareUse::CATALOG_LOG;
     if (path.ends_with(".jnl")) return SpareUse::JOURNAL;
     if (path == "replica/state" || path == "replica/terms" || path == "journal/manifest" ||
         path.starts_with("metadata/"))
@@ -91,7 +91,7 @@ class SpareDisk::NewFile final : public File {
         if (!file_.ok()) return file_.error();
         return file_->get();
     }
-    bool is_log() const { return use_ == SpareUse::METADATA_LOG || use_ == SpareUse::JOURNAL; }
+    bool is_log() const { return use_ == SpareUse::CATALOG_LOG || use_ == SpareUse::JOURNAL; }
 
     Result<void> write(Fiber& fiber, decltype(&File::write_at) call, std::uint64_t file_offset,
                        std::span<const ByteSpan> parts) {
@@ -137,7 +137,7 @@ class SpareDisk::NewFile final : public File {
     bool will_lack_room(Fiber& fiber, std::uint64_t bytes) {
         if (!is_log() || disk_.spares_.largest_bytes(SpareFiles::Priority::ESSENTIAL) == 0)
             return false;
-        if (use_ == SpareUse::METADATA_LOG)
+        if (use_ == SpareUse::CATALOG_LOG)
             return !has_free(fiber, bytes + METADATA_LOG_FREE_BYTES_MIN);
         return disk_.journal_.has_refused_round || !has_free(fiber, bytes + JOURNAL_FREE_BYTES_MIN);
     }

@@ -85,7 +85,8 @@ TEST_F(Audit, one_listing_serves_many_objects) {
     ASSERT_GT(objects().size(), 40U);
     restart_with(bucket);
     ASSERT_TRUE(run_until([&] { return status().audit_count > 0; }));
-    EXPECT_LT(request_count(StoreRequest::LIST) + request_count(StoreRequest::GET), 10U);
+    // These include the requests for the marker and the claims.
+    EXPECT_LT(request_count(StoreRequest::LIST) + request_count(StoreRequest::GET), 20U);
 }
 
 }  // namespace mortar::tier_test

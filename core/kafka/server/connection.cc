@@ -13,7 +13,6 @@ namespace {
 
 // Responses that wait for a commit grow with their elements, however small the requests were.
 constexpr std::size_t UNANSWERED_ELEMENT_COUNT_MAX = 4096;
-constexpr std::int16_t FIRST_WITH_SOFTWARE_NAME = 3;  // of ApiVersions
 constexpr Duration ANNOUNCED_OFFSETS_PATIENCE = seconds(2);
 constexpr const char* REVOKED_REASON = "its token was revoked, or its password changed or deleted";
 constexpr const char* UNTRUSTED_REASON =
@@ -258,8 +257,6 @@ Result<void> Connection::admit_response(std::size_t bytes) {
 
 Result<void> Connection::serve(Fiber& fiber, const Request& request,
                                const std::shared_ptr<Response>& response) {
-    if (request.api->key == ApiKey::API_VERSIONS && request.version >= FIRST_WITH_SOFTWARE_NAME)
-        fetch_session_.redirections().on_software_named();
     if (Login::serves(request.api->key)) return login_.serve(fiber, request, *response);
     ConnectedCaller& access = *MORTAR_TRY(login_.access(request.client_id));
     // Its topics and rights are out of date. It responds once, so that the client does not keep asking this node.

@@ -31,10 +31,6 @@ class Redirections {
 
     explicit Redirections(std::shared_ptr<Quota> memory) : quota_(std::move(memory)) {}
 
-    // The client has sent an ApiVersions request that names its software (KIP-511).
-    void on_software_named() { has_named_software_ = true; }
-    bool has_named_software() const { return has_named_software_; }
-
     // On the leader, for each partition of a fetch. True if the consumer is to be sent to that follower.
     bool redirects(const Asked& asked, MonoTime now);
     // On a follower, once for a response that refuses partitions. False after every true, unless that was long ago.
@@ -57,7 +53,6 @@ class Redirections {
     MonoTime may_grow_at_;
     std::map<PartitionKey, Visit> visits_;
     MonoTime refuses_until_;
-    bool has_named_software_ = false;
 };
 
 }  // namespace mortar::kafka

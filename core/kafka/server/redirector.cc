@@ -5,6 +5,8 @@
 namespace mortar::kafka {
 namespace {
 
+constexpr std::int16_t FIRST_FETCH_WITH_LAST_EPOCH = 12;
+
 ReplicaSelector selector_for(const Call& call, std::string_view client_rack) {
     const Node& node = call.node;
     const std::vector<NodeId> readable = node.replica.readable_followers();
@@ -22,15 +24,23 @@ ReplicaSelector selector_for(const Call& call, std::string_view client_rack) {
     return {node.config.kafka_fetch_from, node.config.node_id, voters, client_rack};
 }
 
+// librdkafka before 2.1 and KafkaJS stay for five minutes with a follower that is down, and no other node can call them back without
+// feigning a change of the leader. The clients that track leader epochs (KIP-320) return by themselves. A software name would be a
+// weaker sign, because each wrapper of librdkafka sends a name and a version of its own.
+bool tracks_leader_epochs(const Call& call) {
+    return call.version >= FIRST_FETCH_WITH_LAST_EPOCH ||
+           std::ranges::any_of(call.fetch_session.entries(), [](const FetchSession::Entry& entry) {
+               return entry.wanted.leader_epoch >= 0;
+           });
+}
+
 }  // namespace
 
-bool Redirector::applies_to(const Call& call) {
-    const FetchFrom source = call.node.config.kafka_fetch_from;
-    if (source == FetchFrom::LEADER || call.version < FIRST_FETCH_WITH_REPLICAS) return false;
-    // KafkaJS pauses for minutes whenever its follower restarts, so it goes to one only if it asks for that with a rack. No other
-    // client in wide use stops at this version of Fetch and does not name its software.
-    return source == FetchFrom::RACK || call.version > FIRST_FETCH_WITH_REPLICAS ||
-           call.fetch_session.redirections().has_named_software();
+bool Redirector::applies_to(const Call& call, std::string_view client_rack) {
+    if (call.node.config.kafka_fetch_from == FetchFrom::LEADER ||
+        call.version < FIRST_FETCH_WITH_REPLICAS)
+        return false;
+    return !client_rack.empty() || tracks_leader_epochs(call);
 }
 
 Redirector::Redirector(Call& call, std::string_view client_rack)

@@ -9,7 +9,8 @@ namespace mortar::kafka {
 // For one Fetch, between two suspensions.
 class Redirector {
   public:
-    static bool applies_to(const Call& call);
+    // False for a client that might stay with a follower that is down, unless it has asked for followers.
+    static bool applies_to(const Call& call, std::string_view client_rack);
 
     Redirector(Call& call, std::string_view client_rack);
 

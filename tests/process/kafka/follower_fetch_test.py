@@ -18,6 +18,8 @@ from log_requests import one, with_records
 
 TOPIC, GROUP = "events", "readers"
 PARTITION_COUNT = 6
+# Debian's kcat has librdkafka 2.0, which is sent to followers only if it names a rack.
+ANY_RACK = ("-X", "client.rack=any")
 
 
 def counts(node):
@@ -41,7 +43,7 @@ class FollowerCase(RightsCase):
 
 
 class Faults(FollowerCase):
-    def ride_out_faults(self, client, rack_setting=None, needs_restart=False, keeps_replica=True):
+    def ride_out_faults(self, client, rack_setting=None, keeps_replica=True):
         """With a rack, the consumer is in that of the follower which fails."""
         cluster = self.start_with_racks("rack" if rack_setting else "spread")
         victim, other = self.followers()
@@ -59,15 +61,13 @@ class Faults(FollowerCase):
             if rack_setting:
                 self.assertEqual(counts(other)["served"], 0)
             victim.kill()
-            if not needs_restart:
-                self.wait_for_progress("the follower's kill")
+            self.wait_for_progress("the follower's kill")
             victim.start()
             self.wait_until_healthy()
             # The first one stays with the leader for a minute.
             start_consumer()
             victim.process.send_signal(signal.SIGSTOP)
-            if not needs_restart:
-                self.wait_for_progress("the follower's freeze")
+            self.wait_for_progress("the follower's freeze")
             victim.process.send_signal(signal.SIGCONT)
             self.wait_until_healthy()
             start_consumer()
@@ -121,8 +121,8 @@ class Faults(FollowerCase):
         self.ride_out_faults("franz_go", "Rack")
 
     def test_kcat(self):
-        """Before 2.1, librdkafka leaves a follower that is down only after five minutes."""
-        self.ride_out_faults("kcat", needs_restart=True)
+        """Before 2.1, librdkafka would stay for five minutes with a follower that is down, so spread leaves it with the leader."""
+        self.ride_out_faults("kcat", keeps_replica=False)
 
     def test_kafka_python3(self):
         """It forgets its preferred replica after one response, and the leader then serves it."""
@@ -154,16 +154,24 @@ class Rules(FollowerCase):
         def reads_from_all():
             self.fill()
             self.filled += 600
-            self.assertEqual(sorted(map(int, self.read_topic(TOPIC).split())), sorted(list(range(600)) * (self.filled // 600)))
+            self.assertEqual(sorted(map(int, self.read_topic(TOPIC, *ANY_RACK).split())), sorted(list(range(600)) * (self.filled // 600)))
             return all(counts(node)["served_bytes"] for node in self.followers())
 
         self.filled = 0
         self.wait_until(reads_from_all, "all followers to serve")
 
+    def test_kcat_without_a_rack_stays_with_the_leader(self) -> None:
+        leader = self.start_with_racks("spread").leader()
+        self.fill()
+        self.wait_until(lambda: self.read_topic(TOPIC, *ANY_RACK) and counts(leader)["redirected"], "a redirection")
+        redirected = counts(leader)["redirected"]
+        self.assertEqual(sorted(map(int, self.read_topic(TOPIC).split())), list(range(600)))
+        self.assertEqual(counts(leader)["redirected"], redirected)
+
     def test_kcat_is_sent_back_for_a_purged_offset_and_starts_again(self):
         self.start_with_racks("spread")
         consumer = self.background("consumer", "kcat", "-b", self.cluster.bootstrap, "-C", "-t", TOPIC, "-u", "-o", "beginning",
-                                   "-X", "auto.offset.reset=earliest", "-X", "queued.min.messages=1")
+                                   "-X", "auto.offset.reset=earliest", "-X", "queued.min.messages=1", *ANY_RACK)
         self.wait_until(lambda: all(counts(node)["served"] for node in self.followers()), "followers to serve")
         consumer.process.send_signal(signal.SIGSTOP)
         for _ in range(2):  # the fetches that were waiting may get the first
@@ -177,7 +185,7 @@ class Rules(FollowerCase):
     def test_kcat_leaves_followers_that_are_removed(self):
         """Debian's kcat has a librdkafka that leaves a follower only when that names another node."""
         cluster = self.start_with_racks("spread", 5)
-        consumer = self.background("consumer", "kcat", "-b", cluster.bootstrap, "-C", "-E", "-t", TOPIC, "-u", "-o", "beginning")
+        consumer = self.background("consumer", "kcat", "-b", cluster.bootstrap, "-C", "-E", "-t", TOPIC, "-u", "-o", "beginning", *ANY_RACK)
         self.wait_until(lambda: all(counts(node)["served"] for node in self.followers()), "followers to serve")
         removed = self.followers()[-2:]
         self.cli("cluster", "change", "--remove", ",".join(str(node.number) for node in removed))

@@ -12,6 +12,8 @@ struct Asked {
     std::string_view rack = {};
     std::int8_t isolation_level = READ_UNCOMMITTED;
     std::int32_t last_fetched_epoch = NO_LEADER_EPOCH;
+    std::int32_t leader_epoch = NO_LEADER_EPOCH;
+    std::optional<std::int16_t> version = {};
 };
 
 class FollowerFetching : public share_test::ShareWorld {
@@ -51,13 +53,13 @@ class FollowerFetching : public share_test::ShareWorld {
         FetchRequest request;
         request.wait_ms_max = asked.wait_ms;
         request.bytes_min = 1;
-        request.topics = {
-            {"",
-             {{asked.partition, asked.offset, 1 << 20, NO_LEADER_EPOCH, asked.last_fetched_epoch}},
-             topic_id}};
+        request.topics = {{"t",
+                           {{asked.partition, asked.offset, 1 << 20, asked.leader_epoch,
+                             asked.last_fetched_epoch}},
+                           topic_id}};
         request.isolation_level = asked.isolation_level;
         request.rack = asked.rack;
-        client.send(ApiKey::FETCH, request);
+        client.send(ApiKey::FETCH, request, asked.version);
     }
     // Such as "records to 5", "nothing to 5", "go to 1" or "error 6".
     std::string receive(TypedClient& client) {
@@ -127,6 +129,30 @@ TEST_F(FollowerFetching, by_rack_serves_only_clients_of_that_rack) {
         EXPECT_EQ(fetch_at(0, {.rack = "rack2"}), "go to 2");
         EXPECT_EQ(fetch_at(2, {.rack = "rack2"}), "records to 5");
         EXPECT_EQ(fetch_at(1, {.rack = "rack2"}), "go to 0");
+    });
+}
+
+// librdkafka 2.0 and KafkaJS send version 11 without an epoch, and librdkafka 2.1 sends it with one.
+TEST_F(FollowerFetching, keeps_a_client_without_leader_epochs_at_the_leader) {
+    run_with(FetchFrom::SPREAD, [&] {
+        const auto leader_epoch =
+            static_cast<std::int32_t>(brokers[0]->office_held()->leader_epoch.value) - 1;
+        EXPECT_EQ(fetch_at(0, {.version = 11}), "records to 5");
+        EXPECT_EQ(fetch_at(0, {.leader_epoch = leader_epoch, .version = 11}), "go to 1");
+        EXPECT_EQ(fetch_at(0, {.version = 12}), "go to 1");
+        EXPECT_EQ(fetch_at(0, {.leader_epoch = leader_epoch, .version = 10}), "records to 5");
+    });
+}
+
+TEST_F(FollowerFetching, spreads_a_client_without_leader_epochs_if_it_names_any_rack) {
+    run_with(FetchFrom::SPREAD,
+             [&] { EXPECT_EQ(fetch_at(0, {.rack = "any", .version = 11}), "go to 1"); });
+}
+
+TEST_F(FollowerFetching, sends_a_client_without_leader_epochs_to_the_rack_that_it_names) {
+    run_with(FetchFrom::RACK, [&] {
+        EXPECT_EQ(fetch_at(0, {.version = 11}), "records to 5");
+        EXPECT_EQ(fetch_at(0, {.rack = "rack2", .version = 11}), "go to 2");
     });
 }
 

@@ -13,7 +13,7 @@ namespace mortar::kafka::share_test {
 using Settings = std::vector<std::pair<std::string_view, std::string_view>>;
 using Acknowledgements = std::vector<ShareRequest::Acknowledgement>;
 
-// It sends the highest version of each request.
+// It sends the highest version of each request, unless it is told another.
 class TypedClient {
   public:
     TypedClient(Fiber& fiber, Env env, const std::string& node)
@@ -25,16 +25,17 @@ class TypedClient {
     }
 
     template <class Asked>
-    void send(ApiKey key, Asked request) {
+    void send(ApiKey key, Asked request, std::optional<std::int16_t> version = {}) {
         api_ = find_api(key);
+        version_ = version.value_or(api_->version_max);
         FrameParts frame;
         Writer head(frame.tail);
         head.i16(static_cast<std::int16_t>(key));
-        head.i16(api_->version_max);
+        head.i16(version_);
         head.i32(0);
         head.string("test");
         Writer(frame.tail, encoding()).no_tags();
-        encode_message(api_->request, &request, api_->version_max, encoding(), frame);
+        encode_message(api_->request, &request, version_, encoding(), frame);
         ByteVector framed;
         Writer(framed).bytes(frame.tail);
         const ByteSpan part = framed;
@@ -48,7 +49,7 @@ class TypedClient {
         in.set_encoding(encoding());
         in.skip_tags();
         Answer answer;
-        EXPECT_EQ(decode_message(api_->response, &answer, api_->version_max, in), "");
+        EXPECT_EQ(decode_message(api_->response, &answer, version_, in), "");
         return answer;
     }
     template <class Answer, class Asked>
@@ -59,7 +60,7 @@ class TypedClient {
     void close() { conn_->close(); }
 
   private:
-    Encoding encoding() const { return api_->encoding(api_->version_max); }
+    Encoding encoding() const { return api_->encoding(version_); }
     bool fill(std::size_t size) {
         buffer_.resize(size);
         for (MutableByteSpan rest = buffer_; !rest.empty();) {
@@ -73,6 +74,7 @@ class TypedClient {
     Fiber& fiber_;
     std::unique_ptr<Conn> conn_;
     const Api* api_ = nullptr;
+    std::int16_t version_ = 0;
     ByteVector buffer_;
 };
 

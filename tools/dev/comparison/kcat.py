@@ -15,6 +15,8 @@ from .shapes import Shape
 
 # With its default queue, librdkafka stops fetching for a second at a time, whatever the broker.
 CONSUMER_SETTINGS = ("queued.min.messages=10000000", "queued.max.messages.kbytes=1048576")
+# The peer spread sends librdkafka before 2.1 to followers only if it names a rack. The other peers ignore that.
+ANY_RACK = "client.rack=any"
 RUN_SECONDS_MAX = 900
 
 
@@ -50,7 +52,7 @@ class Kcat:
         return path
 
     def consuming(self, count: int) -> contextlib.AbstractContextManager[None]:
-        return self.running("-C", CONSUMER_SETTINGS, "-q", "-o", 0, "-c", count, "-f", "\\n")
+        return self.running("-C", (*CONSUMER_SETTINGS, ANY_RACK), "-q", "-o", 0, "-c", count, "-f", "\\n")
 
     def produce(self, count: int, earlier_count: int) -> Report:
         """With a live consumer, the run ends when that has these and the earlier messages."""

@@ -39,7 +39,7 @@ class Fetch {
         resolve();
         if (as_follower_ && term_.ok()) await_commits();
         check_histories();
-        if (as_leader_ != nullptr && Redirector::applies_to(call_)) redirect();
+        if (as_leader_ != nullptr && Redirector::applies_to(call_, request_.rack)) redirect();
         choose_order();
         const MonoTime deadline = deadline_after(
             env_.clock, std::min(milliseconds(request_.wait_ms_max), FETCH_WAIT_MAX));

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`--test` and `--allow-anonymous` of mortarmqd and `sim serve`. usage: test_mode_test.py BIN [TEST...]"""
 
+import ctypes
 import json
 import os
 import select
@@ -42,11 +43,13 @@ class TestModeCase(KafkaCase):
     def check_ends_with_parent(self, *command):
         parent, _ = self.serve("bash", "-c", '"$@" & echo $! >pid.new; mv pid.new pid; wait', "-", *command)
         self.wait_until((self.root / "pid").exists, "the process id")
-        child = os.pidfd_open(int((self.root / "pid").read_text()))
+        pid = int((self.root / "pid").read_text())
+        child = ctypes.CDLL(None).pidfd_open(pid, 0)  # a Python that was built for old kernels lacks os.pidfd_open
+        self.assertGreaterEqual(child, 0)
         self.addCleanup(os.close, child)
         parent.process.kill()
         if not select.select([child], [], [], PATIENCE_S)[0]:
-            signal.pidfd_send_signal(child, signal.SIGKILL)
+            os.kill(pid, signal.SIGKILL)
             self.fail("the server outlived its parent")
         self.assertEqual(list(self.temporary.iterdir()), [])
 

@@ -22,7 +22,14 @@ sys.path.insert(0, str(ROOT / "tests/process/lib"))
 from python_packages import directory_of
 
 WAIT_SECONDS = 90  # only a failing test waits this long
-PATCHES = {"gevent": "import gevent.monkey; gevent.monkey.patch_all()", "eventlet": "import eventlet; eventlet.monkey_patch()", None: ""}
+# eventlet announces its own deprecation, and complains of a lock that it finds in any Python 3.15, before the client is imported.
+QUIET_EVENTLET = """
+import contextlib, io
+with contextlib.redirect_stderr(io.StringIO()):
+    import eventlet
+    eventlet.monkey_patch()
+"""
+PATCHES = {"gevent": "import gevent.monkey; gevent.monkey.patch_all()", "eventlet": QUIET_EVENTLET, None: ""}
 APPLICATION = """
 import mortarmq
 client = mortarmq.Client("{address}")

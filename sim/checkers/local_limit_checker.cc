@@ -53,8 +53,10 @@ class DisksShrink final : public StoreChecker {
         }
         const std::optional<std::uint64_t> limit = limit_of(topic, "local.retention.bytes");
         for (BrokerNode* broker : present_brokers(scene_.brokers)) {
-            const std::uint64_t bytes = limit ? bytes_from(*broker, log, first) : 0;
-            if (bytes <= limit.value_or(0) + slack_bytes()) continue;
+            // The limit applies to the leader's files. Those of a follower may hold the same records with more padding.
+            if (!limit || !broker->is_ready() || !broker->broker()->office_held()) continue;
+            const std::uint64_t bytes = bytes_from(*broker, log, first);
+            if (bytes <= *limit + slack_bytes()) continue;
             return Seen{fmt::format("{} keeps {} bytes of {} ({}), with a local limit of {}",
                                     broker->name(), bytes, topic.name, name_of(log), *limit),
                         about(log, first.value)};
@@ -69,8 +71,7 @@ class DisksShrink final : public StoreChecker {
     }
 
     static std::uint64_t bytes_from(BrokerNode& broker, PartitionKey log, Sequence first) {
-        const PartitionLog* stored =
-            broker.is_ready() ? broker.broker()->partition_log(log) : nullptr;
+        const PartitionLog* stored = broker.broker()->partition_log(log);
         std::uint64_t bytes = 0;
         if (stored == nullptr) return bytes;
         for (const SegmentExtent& segment : stored->extents())

@@ -18,6 +18,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from certificates import Authority, openssl
 from local_broker import free_ports
+from tls_socket import TlsSocket
 
 BIN = Path(sys.argv.pop(1)).resolve()
 
@@ -100,6 +101,7 @@ class Case(unittest.TestCase):
     def open(self, address):
         host, port = address.split(":")
         context = ssl.create_default_context(cafile=self.ca.file)
+        context.sslsocket_class = TlsSocket
         stream = context.wrap_socket(socket.create_connection((host, int(port)), timeout=60), server_hostname=host)
         self.addCleanup(stream.close)
         return stream

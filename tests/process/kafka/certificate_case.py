@@ -12,6 +12,7 @@ from rights_case import RightsCase
 from certificates import NEW_KEY, Authority, openssl, usage_extension
 from connection import CLOSED, Connection
 from local_cluster import Node
+from tls_socket import TlsSocket
 
 
 @dataclass
@@ -52,6 +53,7 @@ class CertificateCase(RightsCase):
 
     def tls_context(self, identity: Identity | None) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.sslsocket_class = TlsSocket
         context.load_verify_locations(self.node_authority.file)
         if identity:
             context.load_cert_chain(identity.certificate, identity.key)

@@ -74,20 +74,22 @@ Status ShareGroup::replace_member(std::string_view member_id, ShareMember next,
         return {Code::GROUP_MAX_SIZE_REACHED, "the members and their subscriptions exceed 8 MiB"};
     if (!has_memory(bytes)) return {NO_GROUP_MEMORY, "the memory for Kafka groups is full"};
     if (is_new || known->second.subscription != next.subscription) raise_epoch();
-    const std::int32_t group_epoch = group_epoch_;
-    if (!is_new) remove_member(known);
-    group_epoch_ = group_epoch;
     for (const std::string& topic : next.topics())
-        ++subscriber_counts_[topic];
-    members_.emplace(member_id, std::move(next));
+        ++subscribers_.try_emplace(topic, 0, catalog_.last_mutation()).first->second.count;
+    if (!is_new) unsubscribe(known->second);
+    members_.insert_or_assign(std::string(member_id), std::move(next));
     size_bytes_ = bytes;
     return {};
 }
 
-ShareGroup::Members::iterator ShareGroup::remove_member(Members::iterator member) {
-    for (const std::string& topic : member->second.topics()) {
-        if (--subscriber_counts_.at(topic) == 0) subscriber_counts_.erase(topic);
+void ShareGroup::unsubscribe(const ShareMember& member) {
+    for (const std::string& topic : member.topics()) {
+        if (--subscribers_.at(topic).count == 0) subscribers_.erase(topic);
     }
+}
+
+ShareGroup::Members::iterator ShareGroup::remove_member(Members::iterator member) {
+    unsubscribe(member->second);
     size_bytes_ -= share_member_bytes(member->first, member->second);
     raise_epoch();
     return members_.erase(member);
@@ -129,8 +131,13 @@ ShareGroupHeartbeatResponse ShareGroup::assign(const ShareGroupHeartbeatRequest&
 }
 
 std::size_t ShareGroup::subscriber_count(const std::string& topic) const {
-    const auto found = subscriber_counts_.find(topic);
-    return found == subscriber_counts_.end() ? 0 : found->second;
+    const auto found = subscribers_.find(topic);
+    return found == subscribers_.end() ? 0 : found->second.count;
+}
+
+bool ShareGroup::has_awaited(const Topic& topic) const {
+    const auto found = subscribers_.find(topic.name);
+    return found != subscribers_.end() && found->second.since < topic.created_by;
 }
 
 PartitionsByTopic ShareGroup::assignment_of(const ShareMember& member) const {
@@ -172,7 +179,7 @@ void ShareGroup::on_deadline(MonoTime now) {
 }
 
 void ShareGroup::assert_invariants() const {
-    MORTAR_ASSERT(!members_.empty() || (subscriber_counts_.empty() && size_bytes_ == 0));
+    MORTAR_ASSERT(!members_.empty() || (subscribers_.empty() && size_bytes_ == 0));
 }
 
 GroupProtocol::Summary ShareGroup::summary() const {
@@ -200,7 +207,7 @@ Member* ShareGroup::member_with_id(std::string_view member_id) {
 
 TopicNames ShareGroup::subscribed_topics() const {
     TopicNames topics;
-    for (const auto& [topic, count] : subscriber_counts_)
+    for (const auto& [topic, subscribers] : subscribers_)
         topics.insert(topics.end(), topic);
     return topics;
 }

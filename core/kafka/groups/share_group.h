@@ -41,6 +41,8 @@ class ShareGroup final : public GroupProtocol {
 
     const Members& members() const { return members_; }
     std::size_t subscriber_count(const std::string& topic) const;
+    // Whether the group has had a subscriber ever since the topic was created.
+    bool has_awaited(const Topic& topic) const;
     PartitionsByTopic assignment_of(const ShareMember& member) const;
 
     ShareGroup* share() override { return this; }
@@ -67,6 +69,12 @@ class ShareGroup final : public GroupProtocol {
     std::size_t size_bytes() const override { return size_bytes_; }
 
   private:
+    struct Subscribers {
+        std::size_t count = 0;
+        MutationId since;  // the catalog's last when the first of them came
+    };
+
+    void unsubscribe(const ShareMember& member);
     Status replace_member(std::string_view member_id, ShareMember next,
                           const std::function<bool(std::size_t)>& has_memory);
     Members::iterator remove_member(Members::iterator member);
@@ -76,7 +84,7 @@ class ShareGroup final : public GroupProtocol {
     const Catalog& catalog_;
     std::size_t member_count_max_;
     Members members_;
-    std::map<std::string, std::size_t> subscriber_counts_;  // by native name; none is 0
+    std::map<std::string, Subscribers> subscribers_;  // by native name; no count is 0
     std::int32_t group_epoch_ = 1;
     std::size_t size_bytes_ = 0;
 };

@@ -114,6 +114,25 @@ TEST_F(ShareGroups, a_group_starts_where_its_settings_say) {
     });
 }
 
+TEST_F(ShareGroups, a_topic_that_is_newer_than_the_subscription_is_read_from_its_beginning) {
+    run([&] {
+        delete_topic();
+        Worker worker = join("a");
+        for (int incarnation = 0; incarnation < 2; ++incarnation) {
+            create_topic();
+            produce(2);
+            EXPECT_EQ(worker.beat().assignment.value().topics.at(0).id, topic_id);
+            worker.topic_id = topic_id;
+            EXPECT_EQ(worker.fetch().ranges, "0-1");
+            delete_topic();
+        }
+        EXPECT_EQ(worker.beat(LEAVE_EPOCH).status.code, Code::NONE);
+        create_topic();
+        produce(2);
+        EXPECT_EQ(join("a").fetch().ranges, "");
+    });
+}
+
 TEST_F(ShareGroups, a_group_outlasts_its_leader_until_it_is_deleted) {
     run([&] {
         join("a");

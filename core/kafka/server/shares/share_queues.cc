@@ -93,6 +93,12 @@ Result<std::vector<Sequence>> ShareQueues::find_starts(Fiber& fiber, std::string
     const ShareRules rules(node_.metadata.catalog(), group);
     std::vector<Sequence> starts;
     if (rules.start == ShareRules::Start::EARLIEST) return starts;
+    // All its records are then later than the subscription, except for the history that a mirror copies.
+    const ShareGroup* members = term_.coordinator.groups().find_share(group);
+    const Topic* topic = node_.metadata.catalog().find_topic(topic_id);
+    if (rules.start == ShareRules::Start::LATEST && members != nullptr && topic != nullptr &&
+        members->has_awaited(*topic) && !topic->cleanup.is_mirror)
+        return starts;
     LocateRequest request{topic_id, ANY_PARTITION, LocateRequest::Origin::LATEST};
     if (rules.start == ShareRules::Start::BY_AGE) {
         const std::uint64_t now_unix_ms = node_.env.clock.wall_unix_ms();

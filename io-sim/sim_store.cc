@@ -129,7 +129,16 @@ Result<ByteVector> SimStore::get(Fiber& fiber, std::string_view name,
     MORTAR_ASSERT(!range || range->size_bytes > 0);
     const auto request = std::make_shared<Request>(StoreEvent::Op::GET, name);
     request->range = range;
-    MORTAR_TRY(call(fiber, request, deadline));
+    const MonoTime now = node_.world().now();
+    while (!recent_gets_.empty() && (recent_gets_.front().life != node_.life() ||
+                                     recent_gets_.front().ended_at < now - GET_MEMORY))
+        recent_gets_.pop_front();
+    PastGet& past = recent_gets_.emplace_back(std::string(name), node_.life(), now);
+    const Result<void> done = call(fiber, request, deadline);
+    past.ended_at = node_.world().now();
+    if (request->event.is_garbled) past.error = ErrorCode::OBJECT_CORRUPT;
+    if (!done.ok()) past.error = done.error().code;
+    MORTAR_TRY(done);
     return std::move(request->bytes);
 }
 

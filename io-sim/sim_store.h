@@ -6,6 +6,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -81,6 +82,16 @@ enum class StoreOutage : std::uint8_t { NONE, REFUSES, DENIES, HANGS };
 // A request takes effect no later than this after it has arrived, or after the outage that held it.
 inline constexpr Duration STORE_LATENESS_MAX = seconds(6);
 
+// A GET as its sender has seen it, in true time.
+struct PastGet {
+    std::string name;
+    std::uint64_t life = 0;  // of the sender
+    MonoTime sent_at;
+    MonoTime ended_at = NEVER;
+    std::optional<ErrorCode> error = {};  // OBJECT_CORRUPT also if it was garbled
+};
+inline constexpr Duration GET_MEMORY = seconds(5);
+
 class SimStore final : public ObjectStore {
   public:
     // latency: of a request and its response together, on average.
@@ -97,6 +108,8 @@ class SimStore final : public ObjectStore {
 
     const std::shared_ptr<SimBucket>& bucket() const { return bucket_; }
     StoreFaults& faults() { return faults_; }
+    // At least those of the node's present life that run, or have ended within GET_MEMORY.
+    const std::list<PastGet>& recent_gets() const { return recent_gets_; }
     StoreOutage outage() const { return outage_; }
     // The requests that hung go on when the outage ends.
     void set_outage(StoreOutage outage);
@@ -121,6 +134,7 @@ class SimStore final : public ObjectStore {
     StoreFaults faults_;
     StoreOutage outage_ = StoreOutage::NONE;
     std::vector<Shared> hanging_;
+    std::list<PastGet> recent_gets_;
 };
 
 }  // namespace mortar::sim

@@ -17,8 +17,10 @@ std::string_view route_setting(const TopicSettings& settings, std::string_view n
 
 ShareLetterRoute share_letter_route(const Catalog& catalog, const ConsumerGroup& queue) {
     const GroupSettings settings = catalog.settings_of(GroupKind::KAFKA, queue.share_group);
-    return {std::string(route_setting(settings, SETTING_SHARE_LETTER_TOPIC)),
-            route_setting(settings, SETTING_SHARE_LETTER_COPIES) == "true"};
+    const std::string_view topic = route_setting(settings, SETTING_SHARE_LETTER_TOPIC);
+    // A letter that dies in its own topic would otherwise come back for ever.
+    if (topic == catalog.find_topic(queue.topic_id)->name) return {};
+    return {std::string(topic), route_setting(settings, SETTING_SHARE_LETTER_COPIES) == "true"};
 }
 
 Result<const Topic*> find_share_letter_topic(const Catalog& catalog, const std::string& name) {

@@ -56,8 +56,7 @@ Result<void> ShareBurial::bury_some(Fiber& fiber, const GroupProgress& group,
                 {group.topic_id(), partition},
                 {queue->share_group, catalog.find_topic(queue->topic_id)->name, partition}};
     const ShareLetterRoute route = share_letter_route(catalog, *queue);
-    // A letter that dies in its own topic would otherwise come back for ever.
-    if (route.topic.empty() || route.topic == round.origin.topic)
+    if (route.topic.empty())
         return drop_some(fiber, source, round.origin, dropped_[group.group_id()]);
     Result<void> written = write_some(fiber, round, route);
     if (written.ok() || written.is(ErrorCode::CANCELLED)) return written;

@@ -407,6 +407,8 @@ Result<bool> Dispatcher::read_and_send(Fiber& fiber, PullRun& run, const Step& s
         consumer.candidates.erase(partition);
         // Of a log that closed or is damaged on_ready tells; of a disk that reads again nobody.
         consumer.unread.insert(partition);
+        if (consumer.worker != nullptr && batch.is(ErrorCode::STORE_UNAVAILABLE))
+            source.workers().on_held_up(consumer.worker->holder(partition));
         consumer.reread.arm(deadline_after(env_.clock, READ_RETRY_DELAY));
         return false;
     }

@@ -35,11 +35,13 @@ void Workers::remove(Holder holder) {
     Slot& slot = slots_.at(holder);
     MORTAR_ASSERT(slot.worker != nullptr);
     drained_.erase({slot.served_order, holder});
+    held_up_.erase(holder);
     slot = {};
     --count_;
 }
 
 void Workers::on_served(Holder holder, bool has_more) {
+    line_up_held_up();
     Slot& slot = slots_.at(holder);
     drained_.erase({slot.served_order, holder});
     slot.served_order = ++last_served_order_;
@@ -50,6 +52,17 @@ void Workers::on_served(Holder holder, bool has_more) {
 void Workers::on_drained(Holder holder) {
     drained_.emplace(slots_.at(holder).served_order, holder);
     turn_.cancel();
+}
+
+void Workers::on_held_up(Holder holder) {
+    drained_.erase({slots_.at(holder).served_order, holder});
+    held_up_.insert(holder);
+}
+
+void Workers::line_up_held_up() {
+    for (const Holder holder : held_up_)
+        drained_.emplace(slots_[holder].served_order, holder);
+    held_up_.clear();
 }
 
 // Waiting workers are woken one at a time, so one that has just been served could ask again before all have had their turn.
@@ -71,10 +84,12 @@ std::uint64_t Workers::load_of(Holder holder) const {
 }
 
 void Workers::on_ready(PartitionIndex /*partition*/) {
+    line_up_held_up();
     if (!turn_.is_armed()) wake_next();
 }
 
 void Workers::wake_all() {
+    line_up_held_up();
     turn_.cancel();
     while (!drained_.empty())
         wake(drained_.begin()->second);

@@ -1,9 +1,10 @@
 // Workers are those who take messages from one shared partition of a group, in either protocol. It decides whom to wake.
-// Shape:     a worker looks for messages when it gets on_ready, and then reports what it found with on_served or on_drained.
+// Shape:     a worker looks for messages when it gets on_ready, and then reports what it found with on_served, on_drained or
+//            on_held_up.
 //            Only one is woken at a time: the one that holds least, and of those the one that was served longest ago.
 // Owns:      its timer. A worker is borrowed from add to remove.
 // Suspends:  lock_reading.
-// Invariant: while a message may be ready and a worker waits, a worker has been woken or the timer is armed.
+// Invariant: while a message may be ready and a worker waits that has not tried it, a worker has been woken or the timer is armed.
 #pragma once
 
 #include <set>
@@ -40,6 +41,8 @@ class Workers final : public ReadyListener {
     void on_served(Holder holder, bool has_more);
     // The worker has found nothing, and will not look again before on_ready.
     void on_drained(Holder holder);
+    // The worker cannot read the lowest message yet. It gets on_ready again once another message may be the lowest.
+    void on_held_up(Holder holder);
     // True if the worker has its share of total_count messages while one that holds less is waiting. It then counts as drained.
     bool gives_way(Holder holder, std::uint64_t total_count);
     void on_ready(PartitionIndex partition) override;
@@ -52,6 +55,7 @@ class Workers final : public ReadyListener {
         std::uint64_t served_order = 0;
     };
     std::uint64_t load_of(Holder holder) const;
+    void line_up_held_up();
     void wake_next();
     void wake(Holder holder);
 
@@ -61,6 +65,7 @@ class Workers final : public ReadyListener {
     std::vector<Slot> slots_{1};  // by holder
     std::size_t count_ = 0;
     std::set<std::pair<std::uint64_t, Holder>> drained_;  // by served_order
+    std::set<Holder> held_up_;  // the timer passes them over, or they would poll
     std::uint64_t last_served_order_ = 0;
     Timer turn_;
     Mutex reading_;

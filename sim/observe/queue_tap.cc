@@ -2,6 +2,7 @@
 #include <cstdlib>
 
 #include "core/deliver/partition_owner.h"
+#include "io-sim/sim_store.h"
 #include "sim/observe/delivery_tap.h"
 #include "sim/observe/model_events.h"
 
@@ -103,6 +104,29 @@ bool DeliveryTap::has_uncommitted_message(const model::Place& first, std::uint64
         .first_message(partition_key_of(first.topic, first.partition), Sequence(first.sequence),
                        Sequence(first.sequence + count - 1), ReadIsolation::UNCOMMITTED)
         .has_value();
+}
+
+// A block is late if this node's requests have just failed or been slow, if an object of this partition was damaged, if the node was
+// paused, or if a block that has just come may be in its way in a full cache. One that nobody reads stays for 2.5 s.
+bool DeliveryTap::is_store_late(const model::Place& partition) const {
+    constexpr Duration RECENT = seconds(3);
+    constexpr std::uint64_t BLOCK_BYTES = 1U << 20;
+    constexpr Duration SLOW = milliseconds(250);
+    if (node_.store() == nullptr) return false;
+    const MonoTime now = node_.world().now();
+    const std::string directory = fmt::format("/data/{}/{}/", partition.topic, partition.partition);
+    const ColdStatus cold = broker_.broker()->cold_status();
+    const bool is_cache_full = cold.cache_bytes + BLOCK_BYTES > cold.cache_bytes_max;
+    for (const PastGet& get : node_.store()->recent_gets()) {
+        if (get.life != node_.life() || !get.name.contains("/data/") || get.ended_at < now - RECENT)
+            continue;
+        const bool is_damaged =
+            get.error == ErrorCode::OBJECT_MISSING || get.error == ErrorCode::OBJECT_CORRUPT;
+        if (is_damaged ? get.name.contains(directory) : get.error.has_value()) return true;
+        if (std::min(get.ended_at, now) - get.sent_at >= SLOW) return true;
+        if (is_cache_full && get.ended_at <= now && !get.error) return true;
+    }
+    return node_.awake_for() < RECENT;
 }
 
 void DeliveryTap::on_queue_violation(model::QueueRule rule, const char* promise,

@@ -138,6 +138,24 @@ TEST_F(ColdGroups, a_group_waits_at_a_missing_object_and_makes_no_dead_letter) {
     });
 }
 
+TEST_F(ColdGroups, a_worker_that_waits_for_the_store_is_woken_by_a_local_message) {
+    run_tiered(1, [&] {
+        client::ConsumerOptions shared{"t", "shared"};
+        shared.shared = true;
+        client::Consumer worker(env, link_options("w"), shared);
+        worker.start();
+        const MonoTime due_at = env.clock.now() + seconds(200);
+        publish_to(0, 1, client::due_after(env.clock, seconds(200)));
+        wait_until_cold();
+        set_outage(StoreOutage::HANGS);
+        // The block is overdue then, and the read is repeated only after two seconds.
+        pause(due_at + milliseconds(1400) - env.clock.now());
+        const Values fresh = publish_to(0, 1);
+        EXPECT_EQ(drain(worker, milliseconds(200)), fresh);
+        worker.close(*fiber);
+    });
+}
+
 TEST_F(ColdGroups, a_due_message_that_the_store_withholds_does_not_stop_newer_ones) {
     const auto script = [&](bool is_lost) {
         client::ConsumerOptions shared{"t", "shared"};

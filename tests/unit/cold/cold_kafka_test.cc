@@ -269,6 +269,53 @@ TEST_F(ColdKafka, a_released_record_that_the_store_withholds_does_not_stop_a_sha
     });
 }
 
+class WithheldShareRecord : public ColdKafka {
+  protected:
+    // Offset 0 is ready again, and only the store has it.
+    void withhold_released_record() {
+        configure_group({{"share.auto.offset.reset", "earliest"}});
+        produce(1);
+        Worker worker = join("first");
+        EXPECT_EQ(worker.acknowledge(worker.fetch().all(AcknowledgeType::RELEASE)), Code::NONE);
+        wait_until_cold();
+        set_outage(sim::StoreOutage::HANGS);
+    }
+    Worker join_and_wait(const std::string& member_id) {
+        Worker worker = join(member_id);
+        worker.wishes.wait_ms_max = 20'000;
+        worker.send_fetch();
+        return worker;
+    }
+};
+
+TEST_F(WithheldShareRecord, keeps_no_local_one_from_a_fetch_that_waits_for_it) {
+    run_tiered([&] {
+        withhold_released_record();
+        // This fetch has asked for the block, so it is overdue before the next one has waited long.
+        Worker other = join("other");
+        other.wishes.wait_ms_max = 1000;
+        EXPECT_EQ(other.fetch().ranges, "");
+        Worker waiting = join_and_wait("waiting");
+        pause(milliseconds(300));
+        other.wishes.wait_ms_max = 0;
+        EXPECT_EQ(other.fetch().ranges, "");
+        const MonoTime before = world.now();
+        produce(1);
+        EXPECT_EQ(waiting.fetched().ranges, "1");
+        EXPECT_LT(world.now(), before + milliseconds(200));
+    });
+}
+
+TEST_F(WithheldShareRecord, is_put_off_by_a_lone_fetch_although_nothing_else_happens) {
+    run_tiered([&] {
+        withhold_released_record();
+        produce(1);
+        const MonoTime before = world.now();
+        EXPECT_EQ(join_and_wait("waiting").fetched().ranges, "1");
+        EXPECT_LT(world.now(), before + seconds(2));
+    });
+}
+
 TEST_F(ColdKafka, a_share_group_waits_for_the_store_and_gets_every_record_once) {
     run_tiered([&] {
         configure_group({{"share.auto.offset.reset", "earliest"}});

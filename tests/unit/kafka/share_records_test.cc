@@ -197,6 +197,60 @@ TEST_F(ShareRecords, a_record_does_not_pass_from_one_closing_consumer_to_the_nex
     });
 }
 
+TEST_F(ShareRecords, closes_alone_drop_no_record_and_let_later_ones_pass) {
+    run([&] {
+        configure_group({{"share.delivery.count.limit", "2"}});
+        EXPECT_EQ(reset(0), Code::NONE);
+        produce(1);
+        std::vector<std::int64_t> waited_s;
+        for (int delivery = 1; delivery <= 5; ++delivery) {
+            Worker worker = join("a");
+            worker.wishes.wait_ms_max = 20'000;
+            const MonoTime before = world.now();
+            const Got got = worker.fetch();
+            waited_s.push_back((world.now() - before + milliseconds(500)).to_ms() / 1000);
+            EXPECT_EQ(got.offsets, std::vector<std::int64_t>{0});
+            worker.session_epoch = CLOSE_SESSION_EPOCH;
+            EXPECT_EQ(worker.acknowledge(delivery == 3 ? got.all(RELEASE) : Acknowledgements()),
+                      Code::NONE);
+        }
+        EXPECT_EQ(waited_s, (std::vector<std::int64_t>{0, 0, 1, 2, 4}));
+        produce(1);
+        Worker last = join("a");
+        last.wishes.wait_ms_max = 20'000;
+        EXPECT_EQ(last.fetch().ranges, "1");
+        EXPECT_EQ(last.acknowledge({{1, 1, {ACCEPT}}}), Code::NONE);
+        EXPECT_EQ(last.fetch().ranges, "0#6");
+        last.session_epoch = CLOSE_SESSION_EPOCH;
+        EXPECT_EQ(last.acknowledge({{0, 0, {REJECT}}}), Code::NONE);
+        pause(seconds(1));
+        EXPECT_EQ(progress(), Progress(2, 0));
+        EXPECT_EQ(count_lines("share_record_kept"), 4U);
+    });
+}
+
+TEST_F(ShareRecords, a_close_uses_up_the_last_attempt_if_a_letter_keeps_the_record) {
+    run([&] {
+        const CreateTopicsRequest letters{
+            {{"dlq.t", 1, -1, {}, changes_of({{"errors.deadletterqueue.group.enable", "true"}})}},
+            false,
+            5000};
+        admin->call<CreateTopicsResponse>(ApiKey::CREATE_TOPICS, letters);
+        configure_group(
+            {{"share.delivery.count.limit", "2"}, {"errors.deadletterqueue.topic.name", "dlq.t"}});
+        EXPECT_EQ(reset(0), Code::NONE);
+        produce(1);
+        for (const char* ranges : {"0", "0#2"}) {
+            Worker worker = join("a");
+            EXPECT_EQ(worker.fetch().ranges, ranges);
+            worker.session_epoch = CLOSE_SESSION_EPOCH;
+            EXPECT_EQ(worker.acknowledge({}), Code::NONE);
+        }
+        pause(milliseconds(500));
+        EXPECT_EQ(progress(), Progress(1, 0));
+    });
+}
+
 TEST_F(ShareRecords, a_poison_record_is_alone_at_its_last_attempt) {
     run([&] {
         EXPECT_EQ(reset(0), Code::NONE);

@@ -141,10 +141,21 @@ class ShareFetch {
     }
 
     void resume_awaited() {
-        if (!reader_.take_store_news()) return;
-        for (const auto& [worker, partition] : std::exchange(awaited_, {})) {
-            if (worker->holder(partition) != NO_HOLDER) worker->on_ready(partition);
+        if (!reader_.take_store_news() && env_.clock.now() < overdue_at_) return;
+        overdue_at_ = NEVER;
+        for (const auto& [id, partition] : std::exchange(awaited_, {})) {
+            const auto worker = session_.workers().find(id);
+            if (worker != session_.workers().end() &&
+                worker->second->holder(partition) != NO_HOLDER)
+                worker->second->on_ready(partition);
         }
+    }
+
+    // A store that hangs brings no news, so the fetch looks again when it may put the record off.
+    void await_store(const Uuid& id, ShareWorker& worker, PartitionIndex partition) {
+        worker.on_held_up(partition);
+        awaited_.emplace(id, partition);
+        overdue_at_ = std::min(overdue_at_, deadline_after(env_.clock, STORE_WAIT_MAX));
     }
 
     bool has_client() {
@@ -162,7 +173,7 @@ class ShareFetch {
             const Result<void> done = reader_.acquire(output, allowance);
             if (!done.ok()) worker->on_failed(partition);
             const bool awaits_store = done.is(ErrorCode::STORE_UNAVAILABLE);
-            if (awaits_store) awaited_.emplace_back(worker, partition);
+            if (awaits_store) await_store(id, *worker, partition);
             if (!output.acquired.empty()) {
                 if (is_first) pass_turn(id, *worker, partition);
                 outputs_.emplace(std::pair(id, partition), std::move(output));
@@ -227,7 +238,7 @@ class ShareFetch {
             deadline = std::min(deadline, office->lease_until);
         ShareWorker::Common& common = session_.common();
         common.is_waiting = !is_blocked;
-        (void)common.changed.wait(call_.fiber, deadline);
+        (void)common.changed.wait(call_.fiber, std::min(deadline, overdue_at_));
         if (reader_.is_current()) common.is_waiting = false;
         return true;
     }
@@ -273,7 +284,8 @@ class ShareFetch {
     std::set<Uuid> unusable_;  // topics that the client may not or cannot read now
     std::map<std::pair<Uuid, PartitionIndex>, ShareOutput> outputs_;
     // The partitions that wait for the object store.
-    std::vector<std::pair<std::shared_ptr<ShareWorker>, PartitionIndex>> awaited_;
+    std::set<std::pair<Uuid, PartitionIndex>> awaited_;
+    MonoTime overdue_at_ = NEVER;  // of the first of them
     bool has_error_ = false;
     bool has_waited_ = false;
 };
@@ -303,18 +315,20 @@ void list_named_partitions(ShareCall& share, const ShareRequest& request, const 
 
 // A consumer that closes first waits for its last fetch, and gives back unseen what that brings. When many close together, a record
 // would pass from one waiting fetch to the next until its attempts are used up. So it stays locked until those have ended.
-void close_session(const Call& call, ShareSession& session) {
+void pause_before_close(const Call& call, ShareSession& session) {
     const MonoTime deadline = deadline_after(call.node.env.clock, session.close_pause);
     while (session.common().held_count > 0 && call.node.env.clock.now() < deadline) {
         MORTAR_SOMETIMES(true, "share: a closing session keeps what its last fetch brought");
         if (!session.common().changed.wait(call.fiber, deadline).ok()) break;
     }
-    session.close(false);
 }
 
 void acknowledge_only(ShareCall& share) {
     share.acknowledge();
-    if (share.is_closing()) close_session(share.call(), *share.session());
+    if (share.is_closing()) {
+        pause_before_close(share.call(), *share.session());
+        share.close_session();
+    }
     share.wait_for_acknowledgements();
 }
 

@@ -104,6 +104,8 @@ Result<void> ShareReader::acquire(ShareOutput& output, std::uint64_t& allowance)
                 delay_unreadable(call_.node.env.clock, term_.reader.messages().stored(),
                                  output.key(), true, source());
             if (!is_put_off) MORTAR_TRY(done);
+            // This session may have no room for what the others were kept from.
+            if (is_put_off) source().workers().on_ready(output.partition);
             call_.node.env.scheduler.yield_if_due(call_.fiber);
         }
         offer = MORTAR_TRY(look());

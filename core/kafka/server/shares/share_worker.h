@@ -6,6 +6,7 @@
 
 #include "core/deliver/prefetch_window.h"
 #include "core/deliver/work_queues.h"
+#include "core/env/log.h"
 
 namespace mortar::kafka {
 
@@ -44,6 +45,8 @@ class ShareWorker final : public PartitionOwner {
     // Makes a partition of the queue a candidate. False if that has too many sessions.
     bool attach(PartitionIndex partition);
     void detach(PartitionIndex partition, bool is_clean);
+    // Gives back a record that is at its last attempt without using that up. It is delayed, the longer the more often it has come.
+    void spare_last_attempt(Log& log);
     // NO_HOLDER unless it is attached.
     Holder holder(PartitionIndex partition) const;
     bool holds_all(PartitionIndex partition, Sequence first, std::uint32_t count) const;
@@ -51,6 +54,8 @@ class ShareWorker final : public PartitionOwner {
     // The wanted partitions that may have records for it.
     const std::set<PartitionIndex>& candidates() const { return candidates_; }
     void on_drained(PartitionIndex partition);
+    // Its lowest record has to come from the object store.
+    void on_held_up(PartitionIndex partition);
     void on_failed(PartitionIndex partition);
     // Whether all wanted partitions should be attached and looked at again. That makes up for wake-ups that the engine does not give.
     bool take_review(MonoTime now);

@@ -103,7 +103,7 @@ endforeach()
 mortar_precompile_headers(mortar_bench mortar_mqtt)
 mortar_optimize_lightly(mortar_dump mortar_message_json mortar_realsim mortar_salvage)
 
-install(FILES tools/python/mortarmq.py DESTINATION share/mortarmq/python COMPONENT programs)
+install(FILES tools/python/mortarmq.py DESTINATION lib/python3/dist-packages COMPONENT programs)
 
 # Manual pages and completions are what the programs say of themselves.
 function(mortar_program_file program folder name)

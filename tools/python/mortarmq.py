@@ -12,6 +12,7 @@
 publish returns once the message is committed, and stores it once. A message is redelivered until it is acknowledged. AsyncClient has
 the same calls for asyncio.
 """
+from __future__ import annotations
 
 
 # ---- _errors.py
@@ -1175,8 +1176,10 @@ import os
 import socket
 import sys
 from typing import Any
-lazy import ssl  # a Python without OpenSSL can still use plain text
 
+
+with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
+    import ssl
 
 if sys.platform == "linux":
     import fcntl
@@ -1279,11 +1282,9 @@ class TlsSettings:
     """Copies share the context. A pickle loads the authorities again, which is impossible with the application's own context."""
 
     def __init__(self, tls: bool | ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None) -> None:
-        try:
-            is_setting = isinstance(tls, bool | ssl.SSLContext | None)
-        except ImportError:
-            raise ValueError("TLS needs the module ssl, which this Python lacks") from None
-        if not is_setting:
+        if "ssl" not in globals():
+            raise ValueError("TLS needs the module ssl, which this Python lacks")
+        if not isinstance(tls, bool | ssl.SSLContext | None):
             raise TypeError(f"tls must be True, False or an ssl.SSLContext, not {type(tls).__name__}; a path belongs in ca_file")
         if ca_file is not None and tls not in (None, True):
             raise ValueError("ca_file cannot be combined with tls=False or with an ssl.SSLContext")
@@ -1930,7 +1931,7 @@ class Link:
 
 import struct
 from collections.abc import Callable, Generator
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, TypeVar
 
 
 
@@ -1950,7 +1951,8 @@ class Request(NamedTuple):
     topic: BoundTopic | None = None  # the one that it names only by id
 
 
-type Steps[Result] = Generator[Request, bytes, Result]  # yields each request, is sent its result, and may raise Refused
+_Result = TypeVar("_Result")
+Steps = Generator[Request, bytes, _Result]  # yields each request, is sent its result, and may raise Refused
 
 
 class Call:
@@ -2647,8 +2649,11 @@ class PublishFuture:
 """Identifies the thread, greenlet or asyncio task that handles a message, so that closing can wait for it."""
 
 import asyncio
+import contextlib
+import functools
 import sys
 import threading
+from collections.abc import Iterator
 from typing import Any
 
 Taker = Any  # a thread, a greenlet, a task or None
@@ -2672,16 +2677,46 @@ def thread_taker() -> Taker:
 def task_taker() -> Taker:
     """The current task, or the one that awaits it if it is a mere wrapper.
 
-    gather, wait, shield and task groups run a call of the client in a task of its own.
+    gather, wait, shield and task groups run a call of the client in a task of its own. In Python 3.11, wait_for wraps any coroutine.
     """
     task: Any = asyncio.current_task()
     for _ in range(_AWAIT_DEPTH_MAX):
-        # asyncio.capture_call_graph reads this attribute too, but it follows a cycle of waiting tasks without a bound.
-        awaiting = getattr(task, "_asyncio_awaited_by", None)
-        if not awaiting or getattr(task.get_coro(), "__qualname__", "") not in _WRAPPED_CALLS:
+        if task is None or not _is_wrapper(task) or not (outer := _awaiting_task(task, _AWAIT_DEPTH_MAX)):
             break
-        task = next(iter(awaiting))
+        task = outer
     return task
+
+
+def _callbacks(future: Any) -> list[Any]:
+    """Before Python 3.14, only its callbacks tell who awaits a future. Without this attribute, a wrapper counts as the taker."""
+    return [callback for callback, _ in getattr(future, "_callbacks", None) or ()]
+
+
+def _is_wrapper(task: Any) -> bool:
+    return getattr(task.get_coro(), "__qualname__", "") in _WRAPPED_CALLS or any(
+        isinstance(each, functools.partial) and getattr(each.func, "__name__", "") == "_release_waiter" for each in _callbacks(task))
+
+
+def _futures_of(callback: Any) -> Iterator[Any]:
+    parts = [getattr(callback, "__self__", None), *getattr(callback, "args", ())]
+    for cell in getattr(callback, "__closure__", None) or ():
+        with contextlib.suppress(ValueError):  # an empty cell
+            parts.append(cell.cell_contents)
+    return filter(asyncio.isfuture, parts)
+
+
+def _awaiting_task(future: Any, depth: int) -> Any:
+    # asyncio.capture_call_graph reads this attribute too, but it follows a cycle of waiting tasks without a bound.
+    if hasattr(future, "_asyncio_awaited_by"):
+        return next(iter(future._asyncio_awaited_by or ()), None)
+    for callback in _callbacks(future):
+        for other in _futures_of(callback):
+            if isinstance(other, asyncio.Task):
+                if other is getattr(callback, "__self__", None):
+                    return other
+            elif depth and other is not future and (task := _awaiting_task(other, depth - 1)):
+                return task
+    return None
 
 
 # ---- _holdings.py
@@ -4261,8 +4296,10 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
 from typing import Any, Literal
-lazy import ssl
 
+
+with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
+    import ssl
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]

@@ -21,10 +21,13 @@ add_test(NAME process.python_scenarios COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} -
 add_test(NAME process.python_scenarios_full COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier full -- ${PYTHON_DRIVER})
 add_test(NAME process.python_scenarios_asyncio COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier default --tier full -- ${PYTHON_DRIVER} --asyncio)
 add_test(NAME process.python_scenarios_tls COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS} --tier default --tier full --tls -- ${PYTHON_DRIVER})
+# The Debian package installs the client in one file for Debian's interpreter.
+add_test(NAME process.python_scenarios_debian COMMAND ${OWN_NETWORK} ${RUN_SCENARIOS}
+  -- /usr/bin/python3 -B ${PROCESS_DIR}/clients/scenarios/python_driver.py --single-file --asyncio)
 add_test(NAME process.client_tls_options COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/tls_options_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.python_api process.python_scenarios process.client_tls_options PROPERTIES TIMEOUT 600)
 set_tests_properties(process.python_package process.python_scenarios_full process.python_scenarios_asyncio process.python_scenarios_tls
-  PROPERTIES TIMEOUT 900 LABELS full)
+  process.python_scenarios_debian PROPERTIES TIMEOUT 900 LABELS full)
 
 # These two include the header as applications do.
 configure_file(io-real/client.h include/mortarmq/client.h COPYONLY)

@@ -1,6 +1,6 @@
 """The scenario driver for the Python client; with --asyncio, for AsyncClient. README.md describes the interface.
 
-green_driver.py runs it under gevent or eventlet.
+With --single-file it uses tools/python/mortarmq.py in place of the package. green_driver.py runs it under gevent or eventlet.
 """
 
 import asyncio
@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / "tools/python/src"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[4] / ("tools/python" if "--single-file" in sys.argv else "tools/python/src")))
 mortarmq = importlib.import_module("mortarmq")
 
 RESULT_COUNT = 100

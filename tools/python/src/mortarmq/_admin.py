@@ -2,7 +2,7 @@
 
 import struct
 from collections.abc import Callable, Generator
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, TypeVar
 
 from ._errors import CODES, SEND_AGAIN, MortarError, Refused, deadline_error, final_error, refusal
 from ._link import Link, Response
@@ -26,7 +26,8 @@ class Request(NamedTuple):
     topic: BoundTopic | None = None  # the one that it names only by id
 
 
-type Steps[Result] = Generator[Request, bytes, Result]  # yields each request, is sent its result, and may raise Refused
+_Result = TypeVar("_Result")
+Steps = Generator[Request, bytes, _Result]  # yields each request, is sent its result, and may raise Refused
 
 
 class Call:

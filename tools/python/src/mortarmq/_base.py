@@ -9,7 +9,6 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import timedelta
 from typing import Any, Literal
-lazy import ssl
 
 from ._admin import Call, Steps
 from ._arguments import (
@@ -60,6 +59,9 @@ from ._stream import TlsSettings
 from ._takers import Taker
 from ._token import TOKEN_FILE_BYTES_MAX, Token
 from ._wire import DECLARE_GROUP, KEY_BYTES_MAX, PARTITIONS_MAX, START_POLICIES, VALUE_BYTES_MAX, Extras
+
+with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
+    import ssl
 
 Start = Literal["earliest", "latest"]
 NackReason = Literal["retry", "reject", "requeue"]

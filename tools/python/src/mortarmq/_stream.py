@@ -5,9 +5,11 @@ import os
 import socket
 import sys
 from typing import Any
-lazy import ssl  # a Python without OpenSSL can still use plain text
 
 from ._ca_file import ca_file_fault
+
+with contextlib.suppress(ImportError):  # a Python without OpenSSL can still use plain text
+    import ssl
 
 if sys.platform == "linux":
     import fcntl
@@ -110,11 +112,9 @@ class TlsSettings:
     """Copies share the context. A pickle loads the authorities again, which is impossible with the application's own context."""
 
     def __init__(self, tls: bool | ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None) -> None:
-        try:
-            is_setting = isinstance(tls, bool | ssl.SSLContext | None)
-        except ImportError:
-            raise ValueError("TLS needs the module ssl, which this Python lacks") from None
-        if not is_setting:
+        if "ssl" not in globals():
+            raise ValueError("TLS needs the module ssl, which this Python lacks")
+        if not isinstance(tls, bool | ssl.SSLContext | None):
             raise TypeError(f"tls must be True, False or an ssl.SSLContext, not {type(tls).__name__}; a path belongs in ca_file")
         if ca_file is not None and tls not in (None, True):
             raise ValueError("ca_file cannot be combined with tls=False or with an ssl.SSLContext")

@@ -1,5 +1,5 @@
-# The Debian package: `cpack --config build/CPackConfig.cmake -B build/package`. It holds the programs, a configuration that begins on
-# loopback, and the service.
+# The Debian package: `cpack --config build/CPackConfig.cmake -B build/package`. It holds the programs, GCC's run-time libraries, a
+# configuration that begins on loopback, and the service.
 set(MORTAR_SERVICE_FILES ${CMAKE_SOURCE_DIR}/tools/package)
 # Absolute places, so they are for the package alone: `cmake --install --prefix` stays below its prefix.
 install(FILES ${MORTAR_SERVICE_FILES}/mortarmqd.service DESTINATION /lib/systemd/system COMPONENT service EXCLUDE_FROM_ALL)
@@ -27,6 +27,7 @@ set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
+set(CPACK_PRE_BUILD_SCRIPTS ${MORTAR_SERVICE_FILES}/before_packing.cmake)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)

@@ -61,6 +61,12 @@ done
 for program in mqtt_pub mqtt_sub mqtt-bridge sim; do
     grep -q "/usr/bin/$program\$" "$work/log" || fail "the package has no $program"
 done
+dpkg-deb --extract "$package" "$work/files" || fail "dpkg-deb"
+for program in "$work"/files/usr/bin/*; do
+    [ "$(patchelf --print-rpath "$program")" = '$ORIGIN/../lib/mortarmq' ] || fail "${program##*/} looks for libraries outside the package"
+done
+compiler=$(dirname "$(realpath "$("${CXX:-c++}" -print-libgcc-file-name)")")
+grep -rlF -e "$source/" -e "$build/" -e "${compiler%%/lib/gcc/*}/lib/gcc/" "$work/files" >"$work/log" && fail "the package names directories of this machine"
 [ "$(id -u)" -eq 0 ] && command -v debootstrap >/dev/null || skip "package built; no root or debootstrap: not installed"
 
 . /etc/os-release

@@ -208,8 +208,8 @@ cmdline::App* add_command(cmdline::App& app, Arguments& arguments, const char* n
 }
 
 void add_broker_option(cmdline::App* command, Arguments& arguments) {
-    command->add_option("--broker", arguments.broker_program, "the mortarmqd to start")
-        ->capture_default_str();
+    command->add_option("--broker", arguments.broker_program,
+                        "the mortarmqd to start (default: the one beside this program)");
 }
 
 void add_check_option(cmdline::App* command, Arguments& arguments) {

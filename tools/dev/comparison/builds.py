@@ -9,10 +9,10 @@ RELEASE, RELEASE_COMMIT = "0.3.0", "a87ba4e"  # to which the targets of tools/co
 LAST_RELEASE, LAST_RELEASE_COMMIT = "0.4.0", "f2fc68a"
 
 
-def build(tree: Path, targets: set[str], jobs: int) -> Path:
+def build(tree: Path, targets: set[str], jobs: int, *configuration: str | Path) -> Path:
     """Returns the directory of the programs."""
     if not (tree / "build/build.ninja").is_file():
-        call("cmake", "--preset", "release", cwd=tree)
+        call("cmake", "--preset", "release", *configuration, cwd=tree)
     call("cmake", "--build", "build", "-j", jobs, "--target", *sorted(targets), cwd=tree)
     return tree / "build/bin"
 
@@ -29,4 +29,4 @@ def build_release(targets: set[str], jobs: int, commit: str = RELEASE_COMMIT) ->
             call("git", "archive", "--prefix=tree/", "-o", f"{scratch}/tree.tar", commit, cwd=ROOT)
             call("tar", "-xf", "tree.tar", cwd=Path(scratch))
             Path(scratch, "tree").rename(tree)
-    return build(tree, targets, jobs)
+    return build(tree, targets, jobs, "-C", ROOT / "tools/dev/released.cmake")

@@ -71,8 +71,8 @@ class SnappyCompressor final : public Compressor {
         std::size_t size = snappy_max_compressed_length(block.size());
         append_output(output, sizeof(std::uint32_t) + size, [&](std::byte* at, std::size_t) {
             char* packed = reinterpret_cast<char*>(at + sizeof(std::uint32_t));
-            MORTAR_ASSERT(snappy_compress(as_string_view(block).data(), block.size(), packed,
-                                          &size) == SNAPPY_OK);
+            MORTAR_ASSERT(snappy_compress(reinterpret_cast<const char*>(block.data()), block.size(),
+                                          packed, &size) == SNAPPY_OK);
             store_be(at, static_cast<std::uint32_t>(size));
             return sizeof(std::uint32_t) + size;
         });

@@ -193,8 +193,8 @@ bool is_snappy_stream(ByteSpan input) {
 std::optional<std::size_t> snappy_size(ByteSpan block) {
     constexpr std::size_t RATIO_MAX = 22;  // three bytes stand for at most 64
     std::size_t size = 0;
-    if (snappy_uncompressed_length(as_string_view(block).data(), block.size(), &size) !=
-            SNAPPY_OK ||
+    if (snappy_uncompressed_length(reinterpret_cast<const char*>(block.data()), block.size(),
+                                   &size) != SNAPPY_OK ||
         size > RATIO_MAX * block.size())
         return std::nullopt;
     return size;
@@ -234,7 +234,7 @@ class SnappyDecompressor final : public Decompressor {
             large_block_.emplace(block, output);
             return continue_large_block();
         }
-        if (snappy_uncompress(as_string_view(block).data(), block.size(),
+        if (snappy_uncompress(reinterpret_cast<const char*>(block.data()), block.size(),
                               reinterpret_cast<char*>(output.data()), &*size) != SNAPPY_OK)
             return undecodable("snappy");
         may_end_ = true;

@@ -322,9 +322,10 @@ void Compactor::on_outcome(PartitionKey key, const Result<void>& outcome) {
     history.reached_limit = {};
     Failure& failure = failures_[key];
     failure.reason = outcome.error().to_string();
-    if (failure.count < REPORTED_FAILURE_COUNT && ++failure.count == REPORTED_FAILURE_COUNT)
+    if (failure.count == REPORTED_FAILURE_COUNT - 1)
         parts_.env.log.warn("compaction_delayed",
                             {{"log", log_name(key)}, {"reason", failure.reason}});
+    if (failure.count < REPORTED_FAILURE_COUNT) ++failure.count;
     failure.retry_at = deadline_after(parts_.env.clock, parts_.options.interval * failure.count);
     if (failure.count == REPORTED_FAILURE_COUNT)
         failure.retry_at = std::max(failure.retry_at, history.rested_at);

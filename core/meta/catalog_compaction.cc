@@ -59,6 +59,7 @@ void Catalog::take(const Mutation&, const CompactionAdvanced& body) {
 
 const Topic& Catalog::owner_of(const Topic& topic) const {
     const Topic* source = topic.is_internal() ? find_topic(topic.served_topic()) : nullptr;
+    // NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): every topic lives in a catalog.
     return source == nullptr ? topic : *source;
 }
 

@@ -90,6 +90,7 @@ Result<std::unique_ptr<File>> TimingDisk::open(Fiber& fiber, const std::string& 
     const Call call(*this, fiber);
     std::unique_ptr<File> file = MORTAR_TRY(disk_.open(fiber, path, mode));
     file = std::make_unique<TimedFile>(*this, std::move(file));
+    // NOLINTNEXTLINE(clang-analyzer-core.StackAddressEscape): ~Call takes the call off the list.
     return file;
 }
 

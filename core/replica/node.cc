@@ -24,8 +24,7 @@ CareOptions care_options(const ReplicaOptions& options) {
 // In the order of a ring, so that the followers do not all probe the same one.
 std::vector<NodeId> nodes_after_self(const ReplicaOptions& options) {
     std::vector<NodeId> others = options.other_nodes();
-    // Clang 14 cannot compile std::ranges::rotate with libstdc++ 12.
-    std::rotate(others.begin(), std::ranges::upper_bound(others, options.self), others.end());
+    std::ranges::rotate(others, std::ranges::upper_bound(others, options.self));
     return others;
 }
 

@@ -32,7 +32,7 @@ std::vector<X509*> certificates_of_file(const Context& context) {
     std::vector<X509*> certificates = {SSL_CTX_get0_certificate(context.get())};
     MORTAR_ASSERT(certificates.front() != nullptr);
     STACK_OF(X509)* chain = nullptr;
-    SSL_CTX_get0_chain_certs(context.get(), &chain);
+    SSL_CTX_get0_chain_certs(context.get(), static_cast<void*>(&chain));
     for (int i = 0; i < sk_X509_num(chain); ++i)
         certificates.push_back(sk_X509_value(chain, i));
     return certificates;
@@ -128,7 +128,7 @@ ChainReport verify_chain_by(const Context& verifier, const Context& context, Usa
     Verification verification{certificates_of_file(context), {}};
     const std::vector<X509*>& file = verification.file;
     STACK_OF(X509)* sent = nullptr;
-    SSL_CTX_get0_chain_certs(context.get(), &sent);
+    SSL_CTX_get0_chain_certs(context.get(), static_cast<void*>(&sent));
     const std::unique_ptr<X509_STORE_CTX, Releaser<X509_STORE_CTX_free>> store(
         X509_STORE_CTX_new());
     const bool is_ready =

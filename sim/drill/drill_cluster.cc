@@ -189,7 +189,7 @@ Result<void> DrillCluster::call(SimNode& node, const std::string& what,
                            [result, job = std::move(job)](Fiber& fiber) { *result = job(fiber); });
     control_.run_while([&result] { return !result->has_value(); },
                        world_.now() + CALL_PATIENCE * 2);
-    const std::optional<Result<void>> ended = *result;
+    const std::optional<Result<void>>& ended = *result;
     if (!ended) {
         node.kill();  // the job refers to its caller's variables
         return expect(false, what + " ends");

@@ -267,7 +267,8 @@ std::uint64_t payload_digest(const std::byte* key, std::size_t key_bytes, const 
         std::size_t at = 0;
         // Four lanes, for a single one would wait for each multiplication.
         std::uint64_t lanes[4] = {1, 2, 3, 4};
-        for (; count - at >= sizeof(lanes); at += sizeof(lanes)) {
+        constexpr std::size_t STRIDE_BYTES = sizeof(lanes);
+        for (; count - at >= STRIDE_BYTES; at += STRIDE_BYTES) {
             std::uint64_t words[4];
             std::memcpy(words, bytes + at, sizeof(words));
 #pragma GCC unroll 4  // or gcc keeps the lanes in memory

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <condition_variable>
 #include <iostream>
+#include <memory>
 #include <mutex>
 #include <set>
 #include <thread>
@@ -51,10 +52,11 @@ class Kitchen {
 int main(int argc, char** argv) {
     const std::string addresses = argc > 1 ? argv[1] : "127.0.0.1:7188";
     const std::string_view count_text = argc > 2 ? argv[2] : "10";
-    const char* const count_end = count_text.data() + count_text.size();
     std::size_t count = 0;
-    if (std::from_chars(count_text.data(), count_end, count).ptr != count_end || count == 0 ||
-        argc > 3 || addresses.starts_with("-")) {
+    const auto parsed =
+        std::from_chars(count_text.data(), count_text.data() + count_text.size(), count);
+    if (parsed.ptr != std::to_address(count_text.end()) || count == 0 || argc > 3 ||
+        addresses.starts_with("-")) {
         std::cerr << "usage: example [HOST:PORT,... [COUNT]]\n";
         return 2;
     }

@@ -15,8 +15,8 @@ std::vector<PartitionSet> assign_ranges(const std::vector<AssignedTopic>& topics
         const std::size_t longer_count = partition_count % subscribers.size();
         std::uint16_t next = 0;
         for (std::size_t place = 0; place < subscribers.size(); ++place) {
-            const std::size_t end =
-                next + partition_count / subscribers.size() + (place < longer_count ? 1 : 0);
+            const auto end = static_cast<std::uint16_t>(
+                next + partition_count / subscribers.size() + (place < longer_count ? 1 : 0));
             for (; next < end; ++next)
                 targets[subscribers[place]].insert({topic_id, PartitionIndex(next)});
         }

@@ -80,8 +80,9 @@ JoinGroupResponse ModernMembers::join_modern(Fiber& fiber, Position group,
                                              GroupProtocol::Joiner joiner, std::uint64_t token_id) {
     joiner.new_member_id =
         groups_.new_member_id(request.member.instance_id.value_or(joiner.client_id));
-    JoinGroupResponse response = group->second.group->modern()->join(
-        request, {std::move(joiner), env_.clock.now(), groups_.memory_check(group, token_id)});
+    const ModernGroup::Arrival arrival{std::move(joiner), env_.clock.now(),
+                                       groups_.memory_check(group, token_id)};
+    JoinGroupResponse response = group->second.group->modern()->join(request, arrival);
     if (response.code != Code::NONE) return response;
     groups_.recharge(group, token_id);
     groups_.after_change(group);

@@ -27,7 +27,7 @@ std::string varied_text(std::size_t bytes) {
 ByteVector bare_snappy(ByteSpan plain) {
     std::size_t size = snappy_max_compressed_length(plain.size());
     ByteVector packed(size);
-    snappy_compress(as_string_view(plain).data(), plain.size(),
+    snappy_compress(reinterpret_cast<const char*>(plain.data()), plain.size(),
                     reinterpret_cast<char*>(packed.data()), &size);
     packed.resize(size);
     return packed;
@@ -184,8 +184,8 @@ TEST_F(BatchCodec, agrees_with_the_snappy_library_on_corrupt_blocks) {
         std::size_t size = 3000;
         std::string expected(size, '\0');
         ByteVector output(size);
-        const bool is_valid = snappy_uncompress(as_string_view(block).data(), block.size(),
-                                                expected.data(), &size) == SNAPPY_OK;
+        const bool is_valid = snappy_uncompress(reinterpret_cast<const char*>(block.data()),
+                                                block.size(), expected.data(), &size) == SNAPPY_OK;
         ASSERT_EQ(SnappyBlock(block, output).decode(SIZE_MAX).has_value(), is_valid) << bit;
         ASSERT_TRUE(!is_valid || as_string_view(output) == expected) << bit;
     }

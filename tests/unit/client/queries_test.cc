@@ -60,17 +60,19 @@ TEST_F(Queries, a_version_1_connection_gets_no_properties_and_stores_no_headers)
         options.wire_version = wire::WIRE_VERSION;
         client::Producer old(env, options);
         old.start();
-        std::vector<ErrorCode> codes;
+        std::vector<std::optional<ErrorCode>> codes;
         for (const Headers& headers : {Headers(), trace_headers(), Headers()}) {
             ASSERT_TRUE(old.send_async(*fiber, "t", {"", "old", headers},
                                        [&](const Result<client::Published>& result) {
-                                           codes.push_back(result.ok() ? ErrorCode{}
-                                                                       : result.error().code);
+                                           codes.push_back(
+                                               result.ok() ? std::nullopt
+                                                           : std::optional(result.error().code));
                                        })
                             .ok());
         }
         ASSERT_TRUE(old.flush(*fiber).ok());
-        EXPECT_EQ(codes, (std::vector<ErrorCode>{{}, ErrorCode::UPGRADE_REQUIRED, {}}));
+        EXPECT_EQ(codes,
+                  (decltype(codes){std::nullopt, ErrorCode::UPGRADE_REQUIRED, std::nullopt}));
         EXPECT_TRUE(client::list(*fiber, {env, old.link(), NEVER}, wire::Subject::TOPIC)
                         .is(ErrorCode::UPGRADE_REQUIRED));
         old.close(*fiber);

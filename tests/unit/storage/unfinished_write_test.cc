@@ -54,7 +54,9 @@ class UnfinishedWrite : public JournaledLogs, public ::testing::WithParamInterfa
         const sim::InodeNumber file = image.find(path).value();
         sim::SyncSnapshot landed = image.begin_sync(file);
         const std::size_t first = landed.pages.front().first;
-        std::erase_if(landed.pages, [&](const auto& page) { return !lands(page.first - first); });
+        for (auto& page : std::exchange(landed.pages, {})) {
+            if (lands(page.first - first)) landed.pages.push_back(std::move(page));
+        }
         landed.size_dirty = has_new_length;
         image.commit_sync(file, landed);
         image.lose_power({});

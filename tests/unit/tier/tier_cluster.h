@@ -167,7 +167,7 @@ inline Config TierCluster::config_of(std::size_t node) const {
     config.segment_max_bytes = 128U << 10;
     config.peers.clear();
     config.leader_priority.clear();
-    for (std::uint16_t peer = 0; peer < node_count_; ++peer) {
+    for (std::uint16_t peer = 0; peer < static_cast<std::uint16_t>(node_count_); ++peer) {
         const std::string host = name_ + std::to_string(peer);
         config.peers.push_back({NodeId(peer), host + ":7189", host + ":7188"});
         config.leader_priority.emplace_back(peer);

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from .clean_files import CleanFiles
 from .commands import CACHE, ROOT, in_parallel, run
 
+PROGRAM = "clang-tidy-22"
 BATCHES = ROOT / "build-lint/batches"
 BATCH_BYTES = 200_000
 
@@ -40,7 +41,7 @@ def compilers_of(names: list[str], commands: dict[str, dict[str, str]]) -> dict[
 def plan_batches(names: list[str], compilers: dict[str, str | None]) -> tuple[list[Batch], list[str]]:
     """Returns the batches, largest first, and the files that must be checked alone.
 
-    Each run of clang-tidy spends about 10 s on the standard headers, so files that are built alike are checked together.
+    Each run of clang-tidy spends seconds on the standard headers, so files that are built alike are checked together.
     The sources of one directory form a group, and so do the unit tests, which have their own namespaces.
     """
     alone: list[str] = []
@@ -80,16 +81,22 @@ def write_units(batches: list[Batch], commands: dict[str, dict[str, str]]) -> li
     return [unit["file"] for unit in units]
 
 
+def gcc_directory() -> Path:
+    """Where the g++ on PATH has its standard library. By itself, clang finds only the older one of Debian's GCC."""
+    return Path(subprocess.check_output(["g++", "-print-libgcc-file-name"], text=True).strip()).resolve().parent
+
+
 def check_clang_tidy(files: list[str], arguments: Iterable[str] = ()) -> bool:
     if not run("cmake", "--preset", "lint"):
         return False
     commands = {entry["file"]: entry for entry in json.loads(Path("build-lint/compile_commands.json").read_text(encoding="utf-8"))}
     sources = [name for name in files if not name.endswith(".h")]
     header_filter = "/(" + "|".join(name.replace(".", "[.]") for name in files) + ")$"
-    options = ["--config-file=.clang-tidy", "--extra-arg=-Wno-unknown-warning-option", *arguments]
-    tidy = ["clang-tidy", "--quiet", "-p", str(BATCHES), f"--header-filter={header_filter}", *options]
+    options = ["--config-file=.clang-tidy", "--extra-arg=-Wno-unknown-warning-option", f"--extra-arg=--gcc-install-dir={gcc_directory()}",
+               *arguments]
+    tidy = [PROGRAM, "--quiet", "-p", str(BATCHES), f"--header-filter={header_filter}", *options]
     compilers = compilers_of(files, commands)
-    shared = (options, Path(".clang-tidy").read_bytes(), subprocess.check_output(["clang-tidy", "--version"]))
+    shared = (options, Path(".clang-tidy").read_bytes(), subprocess.check_output([PROGRAM, "--version"]))
     clean = CleanFiles(ROOT, CACHE / "clang-tidy", {name: repr((shared, compilers[name])) for name in files})
     # A header is checked along with a source that includes it, directly or not.
     included = {header for name in sources for header in clean.inputs_of(name) or ()}

@@ -28,9 +28,9 @@ Error bad_host(std::string why) {
 Result<std::uint16_t> parse_node_port(std::string_view text, NodePort last_port) {
     const int port_max = UINT16_MAX - static_cast<int>(last_port);
     std::uint16_t port = 0;
-    const char* const end = text.data() + text.size();
-    const auto [stopped, failure] = std::from_chars(text.data(), end, port);
-    if (failure == std::errc() && stopped == end && port >= NODE_PORT_MIN && port <= port_max)
+    const auto [stopped, failure] = std::from_chars(text.begin(), text.end(), port);
+    if (failure == std::errc() && stopped == text.end() && port >= NODE_PORT_MIN &&
+        port <= port_max)
         return port;
     return bad_host(
         fmt::format("the port must be a number from {} to {}", NODE_PORT_MIN, port_max));

@@ -39,13 +39,14 @@ Frames current_frames() {
     add(Kafka{as_byte_span("b:7192"), {}, KafkaPlacement{as_byte_span("east"), true}});
     add(Members{term, NodeId(2), membership});
     add(Heartbeat{term, sent_at, true, Sequence(41), LeaderReport{true, 4096}});
-    add(HeartbeatOk{.leader_epoch = term,
-                    .sent_at = sent_at,
-                    .installed_epoch = term,
-                    .disk = DiskReport{true, false, 7},
-                    .needs_repair = true,
-                    .report = FollowerReport{1000, 4096, 12, Resignation::SLOW_LINK, StoreAccess::LOST},
-                    .missing_bytes = 500});
+    add(HeartbeatOk{
+        .leader_epoch = term,
+        .sent_at = sent_at,
+        .installed_epoch = term,
+        .disk = DiskReport{true, false, 7},
+        .needs_repair = true,
+        .report = FollowerReport{1000, 4096, 12, Resignation::SLOW_LINK, StoreAccess::LOST},
+        .missing_bytes = 500});
     add(PromiseGiven{term,
                      LeaderEpoch(8),
                      {},

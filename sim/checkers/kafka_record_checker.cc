@@ -22,6 +22,17 @@ class KafkaRecordsKept final : public KafkaChecker {
         }
     }
 
+    void on_admin(const AdminRequest& admin) override {
+        const auto* append =
+            std::get_if<wire::AppendToMirrors>(std::get_if<wire::ImportRequest>(&admin.request));
+        if (append == nullptr) return;
+        for (const wire::MirrorRange& range : append->ranges) {
+            if (range.batch.empty()) continue;
+            if (const auto batch = kafka_wire::decode_stored_batch(range.batch, range.offset))
+                on_batch_sent(*batch);
+        }
+    }
+
     void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset) override {
         if (batch.producer_id >= 0) {

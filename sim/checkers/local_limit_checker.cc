@@ -41,9 +41,12 @@ class DisksShrink final : public StoreChecker {
         return parsed.ec == std::errc() ? std::optional(limit) : std::nullopt;
     }
 
+    // The limits apply to the leader's files. Those of a follower may hold the same records with more padding.
     std::optional<Seen> find_excess(const Topic& topic, PartitionKey log) {
+        const PartitionLog* stored = find_leaders_log(log);
         const Sequence first = scene_.view.freed_through(log).next();
-        if (!scene_.history.find(log, first.value) || scene_.view.first_unstable(log, first))
+        if (stored == nullptr || stored->end().last < first ||
+            !scene_.history.find(log, first.value) || scene_.view.first_unstable(log, first))
             return std::nullopt;
         // The workloads' age limits are far shorter than the time that the cluster gets.
         if (limit_of(topic, "local.retention.ms")) {
@@ -52,31 +55,27 @@ class DisksShrink final : public StoreChecker {
                         about(log, first.value)};
         }
         const std::optional<std::uint64_t> limit = limit_of(topic, "local.retention.bytes");
+        std::uint64_t bytes = 0;
+        for (const SegmentExtent& segment : stored->extents())
+            bytes += segment.last >= first ? segment.size_bytes : 0;
+        if (!limit || bytes <= *limit + slack_bytes()) return std::nullopt;
+        return Seen{fmt::format("the leader keeps {} bytes of {} ({}), with a local limit of {}",
+                                bytes, topic.name, name_of(log), *limit),
+                    about(log, first.value)};
+    }
+
+    const PartitionLog* find_leaders_log(PartitionKey log) const {
         for (BrokerNode* broker : present_brokers(scene_.brokers)) {
-            // The limit applies to the leader's files. Those of a follower may hold the same records with more padding.
-            if (!limit || !broker->is_ready() || !broker->broker()->office_held()) continue;
-            const std::uint64_t bytes = bytes_from(*broker, log, first);
-            if (bytes <= *limit + slack_bytes()) continue;
-            return Seen{fmt::format("{} keeps {} bytes of {} ({}), with a local limit of {}",
-                                    broker->name(), bytes, topic.name, name_of(log), *limit),
-                        about(log, first.value)};
+            if (broker->is_ready() && broker->broker()->delivery() != nullptr)
+                return broker->broker()->partition_log(log);
         }
-        return std::nullopt;
+        return nullptr;
     }
 
     // The oldest segment, the piece in which the limit falls, and the batch that ends it.
     std::uint64_t slack_bytes() const {
         const std::uint64_t segment_bytes = scene_.params["segment_max_bytes"];
         return segment_bytes + std::min<std::uint64_t>(segment_bytes, 64u << 10) + (16u << 10);
-    }
-
-    static std::uint64_t bytes_from(BrokerNode& broker, PartitionKey log, Sequence first) {
-        const PartitionLog* stored = broker.broker()->partition_log(log);
-        std::uint64_t bytes = 0;
-        if (stored == nullptr) return bytes;
-        for (const SegmentExtent& segment : stored->extents())
-            bytes += segment.last >= first ? segment.size_bytes : 0;
-        return bytes;
     }
 };
 

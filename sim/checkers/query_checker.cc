@@ -245,9 +245,12 @@ class QueriesTrue : public Checker {
                 continue;
             }
             // Only a READ that has nothing else waits for the object store.
-            if (!is_full && (!messages.empty() || !result.gap_ends.empty()) &&
-                next <= world_.local_after(log).value)
+            if (count < count_max && (!messages.empty() || !result.gap_ends.empty()) &&
+                next <= world_.local_after(log).value) {
+                // The message may as well have been too large, and have ended the result.
+                if (is_full) unknown_next.emplace_back(log, next);
                 continue;
+            }
             // An older reader stops at a gap.
             if (!read.passes_gaps && !messages.empty() && world_.is_gap(log, next)) continue;
             const auto may_have_filled = [this](const auto& each) {

@@ -162,9 +162,7 @@ void RetentionChecker::on_fetched(KafkaTicks, const KafkaFetched& fetched) {
 }
 
 void RetentionChecker::note_sent(PartitionKey log, Sequence sequence) {
-    std::vector<bool>& was_sent = logs_[log].was_sent;
-    if (was_sent.size() <= sequence.value) was_sent.resize(2 * sequence.value);
-    was_sent[sequence.value] = true;
+    logs_[log].sent.insert(sequence.value);
 }
 
 // An earlier message that a client has published is at least as old.
@@ -213,8 +211,7 @@ void RetentionChecker::on_trim_committed(const std::string& topic, PartitionKey 
     // The last message that only a limit or a purge can have removed.
     Sequence unsettled = through;
     while (asked.widest.when_settled && unsettled > before &&
-           ((unsettled.value < log.was_sent.size() && log.was_sent[unsettled.value]) ||
-            world_.is_gap(key, unsettled.value)))
+           (log.sent.contains(unsettled.value) || world_.is_gap(key, unsettled.value)))
         --unsettled.value;
     // Expiry settles a message too.
     if (unsettled == before || (asked.widest.when_settled && asked.ever_limits &&

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <unordered_map>
+#include <unordered_set>
 
 #include "core/base/retention_policy.h"
 #include "io-sim/world.h"
@@ -67,7 +68,7 @@ class RetentionChecker final : public KafkaChecker {
     };
     struct Log {
         Sequence trimmed;
-        std::vector<bool> was_sent;  // to any group, by sequence
+        std::unordered_set<std::uint64_t> sent;  // the sequences that any group has got
         std::map<Sequence, MonoTime> published_at;
     };
 

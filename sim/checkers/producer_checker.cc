@@ -54,6 +54,7 @@ void ProducerChecker::on_returned(std::uint64_t digest, const Result<void>& acce
     message.due = std::max(message.due, clock_.now());
     producer.known_topics.insert(message.call.topic);
     if (message.call.key.empty()) ++producer.keyless_count;
+    message.may_skip_turn = producer.has_met_unavailable_partition;
     producer.unresolved.insert(digest);
     producer.unresolved_bytes += message.call.bytes;
     const std::size_t count = producer.unresolved.size();
@@ -166,6 +167,7 @@ void ProducerChecker::judge_partition(Message& message, PartitionIndex partition
     const std::uint64_t count = call.partition_count;
     std::uint64_t expected = fnv1a32(as_byte_span(call.key)) % count;
     if (call.key.empty()) {
+        if (message.may_skip_turn) return;
         std::optional<std::uint64_t>& offset = producers_[message.producer].keyless_offset;
         if (!offset) offset = partition.value + count - message.keyless_number % count;
         expected = (*offset + message.keyless_number) % count;
@@ -187,6 +189,8 @@ void ProducerChecker::on_pub_error(const PubRequest& request, std::uint16_t code
     --outstanding_[{request.conn, request.asked}];
     const ErrorInfo& error = *find_error(code);
     if (error.outcome == ErrorOutcome::UNKNOWN) message->unknown_outcomes.insert(error.code);
+    if (error.code == ErrorCode::QUORUM_LOST || error.code == ErrorCode::DIVERGENT_COMMITTED)
+        producers_[message->producer].has_met_unavailable_partition = true;
     // An unknown producer's second message gets it too, if the first was refused.
     const bool is_alone = producers_[message->producer].options.partition_window == 1;
     if (error.code != ErrorCode::SEQ_EXPIRED || !is_alone) return;

@@ -58,6 +58,7 @@ class ProducerChecker final : public Checker {
         MonoTime due;
         std::uint64_t session = 0;  // of the link, at the call
         bool had_room = false;
+        bool may_skip_turn = false;
         bool is_resolved = false;
         bool is_withdrawn = false;  // the application was told that it was never sent
         std::optional<PartitionKey> sent_to;
@@ -75,6 +76,7 @@ class ProducerChecker final : public Checker {
         std::set<std::string> known_topics;
         std::uint64_t keyless_count = 0;
         std::optional<std::uint64_t> keyless_offset;
+        bool has_met_unavailable_partition = false;  // which later messages without a key avoid
         client::ProducerStats told;
     };
 

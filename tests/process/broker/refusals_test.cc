@@ -328,6 +328,9 @@ TEST_F(Refusals, a_disk_that_filled_up_while_the_broker_was_away) {
     if (!disk.is_mounted()) GTEST_SKIP() << NO_MOUNT;
     data_dir = root / "disk/data";
     make_data();
+    // A node can start on the space that it has set aside, and it may have begun with that.
+    std::filesystem::remove(data_dir + "/journal/reserve");
+    std::filesystem::remove_all(data_dir + "/spare");
     disk.fill_up();
     // The ballast is large: only what lies in data_dir is compared.
     const std::string before = listing(data_dir);

@@ -35,7 +35,7 @@ esac
 if [ -z "${MORTAR_RELEASED_BIN:-}" ] && [ ! -x "$released_bin/${programs[-1]}" ]; then
     history cat-file -e "$release^{commit}" 2>/dev/null || skip "commit $release is not in the git history; set MORTAR_RELEASED_BIN"
     mkdir -p "$sources" && history archive "$release" | tar -x -C "$sources" || exit 3
-    if ! (cd "$sources" && cmake --preset release -C "$repo_root/tools/dev/released.cmake" &&
+    if ! (cd "$sources" && cmake --preset release -C "$repo_root/tools/dev/cmake/released.cmake" &&
         cmake --build build --target "${programs[@]}") >"$sources/build.log" 2>&1; then
         tail -n 30 "$sources/build.log"
         exit 3

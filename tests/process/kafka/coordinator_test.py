@@ -58,7 +58,7 @@ class Coordinator(GroupCase):
         greedy, modest = (self.token(name, "--consume", "*") for name in ("greedy", "modest"))
         client, offsets = self.connect(greedy), [{"index": index, "metadata": "m" * 4000} for index in range(100)]
         errors = (self.try_commit(client, f"g{number}", "wide", offsets) for number in range(200))
-        self.assertGreater(len(list(itertools.takewhile("NONE".__eq__, errors))), 50)
+        self.assertGreater(len(list(itertools.takewhile(lambda error: error == "NONE", errors))), 50)
         self.cluster.kill()
         self.cluster.start()
         self.assertEqual(self.offsets("g0"), {"wide": 0})

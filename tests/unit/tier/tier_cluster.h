@@ -128,6 +128,7 @@ class TierCluster {
     TierWorld& world_;
     std::string name_;
     std::size_t node_count_;
+    std::vector<std::shared_ptr<sim::SimStore>> stores_;  // requests to a replaced one still arrive
     sim::SimNode& app_;
     client::ClientEnv client_env_ = client::client_env(app_.env());
     client::Producer producer_{client_env_, link_options("producer")};
@@ -207,9 +208,9 @@ inline void TierCluster::kill(std::size_t node) {
 
 inline void TierCluster::set_bucket(std::size_t node,
                                     const std::shared_ptr<sim::SimBucket>& bucket) {
-    nodes[node]->set_store(bucket == nullptr ? nullptr
-                                             : std::make_shared<sim::SimStore>(*nodes[node], bucket,
-                                                                               milliseconds(20)));
+    if (bucket == nullptr) return nodes[node]->set_store(nullptr);
+    nodes[node]->set_store(stores_.emplace_back(
+        std::make_shared<sim::SimStore>(*nodes[node], bucket, milliseconds(20))));
 }
 
 inline void TierCluster::set_outage(sim::StoreOutage outage) {

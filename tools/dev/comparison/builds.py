@@ -29,4 +29,4 @@ def build_release(targets: set[str], jobs: int, commit: str = RELEASE_COMMIT) ->
             call("git", "archive", "--prefix=tree/", "-o", f"{scratch}/tree.tar", commit, cwd=ROOT)
             call("tar", "-xf", "tree.tar", cwd=Path(scratch))
             Path(scratch, "tree").rename(tree)
-    return build(tree, targets, jobs, "-C", ROOT / "tools/dev/released.cmake")
+    return build(tree, targets, jobs, "-C", ROOT / "tools/dev/cmake/released.cmake")

@@ -51,7 +51,8 @@ Result<void> DelayAdmission::check_time(TopicId topic_id, std::uint64_t due_unix
                 ? ""
                 : "run mortarmq cluster upgrade to reach storage format 5, and then "));
     }
-    if (delay_ms <= wire::parse_due_time(setting->second).value_or(0)) return {};
+    // Producers round the due time up, and this clock rounds down, so the longest delay can look a millisecond longer.
+    if (delay_ms <= wire::parse_due_time(setting->second).value_or(0) + 1) return {};
     return refused_due_header(
         fmt::format("is {} ms ahead of the leader's clock, and the topic's delay.max.ms is {}: "
                     "shorten the delay, or raise that setting",

@@ -98,7 +98,8 @@ TEST(DelayAdmission, refuses_a_due_time_that_the_topic_does_not_allow) {
     EXPECT_EQ(world.pub(world.in(0)), "stored");
     world.allow_an_hour();
     EXPECT_EQ(world.pub(world.in(HOUR_MS)), "stored");
-    EXPECT_TRUE(says(world.pub(world.in(HOUR_MS + 1)), "delay.max.ms is 3600000"));
+    EXPECT_EQ(world.pub(world.in(HOUR_MS + 1)), "stored") << "a producer rounds an hour up";
+    EXPECT_TRUE(says(world.pub(world.in(HOUR_MS + 2)), "delay.max.ms is 3600000"));
     for (const char* malformed : {"", "soon", "-1", "1.5", "1234567890123456"})
         EXPECT_TRUE(says(world.pub(malformed), "is malformed"));
     world.apply(TopicConfigured{JOBS, {}, {}});

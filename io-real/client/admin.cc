@@ -1,6 +1,6 @@
 // The Client's calls about topics and groups.
-#include "core/base/json.h"
 #include "io-real/client/client_impl.h"
+#include "io-real/client/group_settings.h"
 
 namespace mortarmq {
 
@@ -37,21 +37,6 @@ mortar::Result<mortar::wire::Manage> to_request(const RetentionChange& change) {
     request.policy.drops_unsettled = change.drops_unsettled.value_or(false);
     if (request.fields == 0) request.action = mortar::wire::ManageAction::DESCRIBE;
     return request;
-}
-
-mortar::Result<std::map<std::string, std::string>> parse_group_settings(mortar::ByteSpan json) {
-    const mortar::JsonValue root = MORTAR_TRY(mortar::parse_json(mortar::as_string_view(json)));
-    const mortar::JsonValue* list = root.find("settings");
-    if (list == nullptr)
-        return mortar::make_error(mortar::ErrorCode::MALFORMED_PAYLOAD,
-                                  "the response has no settings");
-    std::map<std::string, std::string> settings;
-    for (const mortar::JsonValue& each : list->items) {
-        const mortar::JsonValue* name = each.find("name");
-        const mortar::JsonValue* value = each.find("value");
-        if (name != nullptr && value != nullptr) settings[name->text] = value->text;
-    }
-    return settings;
 }
 
 // Runs body, which returns a mortar::Result, as an administrative call of the client, and converts its value.

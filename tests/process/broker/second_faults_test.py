@@ -108,6 +108,8 @@ class LostFiles(ClusterTest):
         cluster.publish("young", b"acknowledged")
         cluster.kill(intact, damaged)
         max(damaged.data.glob("metadata/log-*.mml"), key=lambda path: int(path.stem.removeprefix("log-"))).unlink()
+        # That has left metadata/ empty, which a node takes for a volume that is not mounted.
+        (damaged.data / "accept-data-loss").touch()
         cluster.start(damaged, lagging)
 
         def is_rejected():

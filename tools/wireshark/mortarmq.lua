@@ -24,6 +24,8 @@ local function is_bounded_purge(seen) return seen.action == 2 and seen.fields ==
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
 local stored_message = "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties
+-- The result of SUB has 18 bytes, then perhaps the 8 of RENEW, and then perhaps one of traits.
+local function has_terms(seen) return seen.result_len >= 26 end
 local hold = { "", "hold u8, group_len u16, group", "hold {hold} {group}",
     optional = { "", "settings_len u16, *settings", "{settings_len} settings" } }
 local client = {
@@ -50,7 +52,7 @@ local client = {
         [0x05] = { "ACK", "subscription_id u16, topic_id u16, partition u16, seq u64, delivery_id u64, ownership_epoch u64, flags u16",
             "topic {topic_id}/{partition} seq {seq}" },
         [0x06] = { "NACK", "subscription_id u16, topic_id u16, partition u16, seq u64, delivery_id u64, ownership_epoch u64, reason u8, flags u16",
-            "topic {topic_id}/{partition} seq {seq} {reason}" },
+            "topic {topic_id}/{partition} seq {seq} {reason}", optional = { "", "delay_ms u32", "after {delay_ms} ms", when = has_flag(1) } },
         [0x07] = { "PING", "", "" },
         [0x08] = { "ERR", "code u16, request_op u8, message_len u16, message", "{request_op} {code} {message}" },
         [0x09] = { "OK", "request_op u8, result_len u32, result", "{request_op}" },
@@ -108,7 +110,10 @@ local client = {
                 optional = hold } },
         [0x03] = { "", "sequence u64, durability u8, leader_epoch u64, commit_seq u64, result_flags u8", "seq {sequence}" },
         [0x04] = { "", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32",
-            "subscription {subscription_id}", optional = { "", "lease_ms u32, revoke_wait_ms u32" } },
+            "subscription {subscription_id}",
+            optional = { "", "",
+                optional = { "", "lease_ms u32, revoke_wait_ms u32", when = has_terms, optional = { "", "traits u8" },
+                    otherwise = { "", "traits u8" } } } },
         [0x0f] = { "", "granted_count u16, granted_bytes u32, outstanding_count u16, outstanding_bytes u32, credit_epoch u64",
             "{granted_count} messages, {granted_bytes} bytes" },
         [0x10] = { "", "has_more u8, entries_len u16, *entries", "{entries_len} entries" },

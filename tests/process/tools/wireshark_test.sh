@@ -54,10 +54,11 @@ root, work = sys.argv[1:]
 golden = "".join(open(f"{root}/tests/golden/{name}_golden_test.cc").read() for name in ("wire", "wire_version2"))
 clients = re.findall(r'_FRAME = R"\((.*?)\)"', golden, re.S)
 ops = dict(re.findall(r"^    ([A-Z_]+) = (\d+),", open(root + "/core/peer/peer_messages.h").read(), re.M))
+op_of = dict(re.findall(r"OP_OF<(\w+)> = Op::(\w+);", open(root + "/core/peer/peer_codec.h").read()))
 peers = []
 for name, payload in re.findall(r'expect_bytes\((\w+)\{[^;]*?\},\s*"([0-9A-F ]+)"\);', open(root + "/tests/unit/peer/peer_codec_test.cc").read()):
     payload = bytes.fromhex(payload)
-    op = int(ops[re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).upper()])
+    op = int(ops[op_of[name]])
     peers.append(((5 + len(payload)).to_bytes(4, "big") + bytes([op, 0, 0, 0, 0]) + payload).hex())
 for name, frames in ("clients", clients), ("peers", peers):
     with open(f"{work}/{name}.txt", "w") as file:

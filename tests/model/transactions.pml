@@ -81,7 +81,7 @@ typedef Transaction {
 Transaction transaction[TRANSACTIONS + 1];
 byte current = 1;
 
-hidden byte t, p, k, marker, count;
+hidden byte judged, p, k, marker, count;
 hidden byte is_whole, is_wanted, is_readable, has_ended;
 #ifdef ONLY
 #define CHECK(property, condition) ONLY = true; property = (condition); assert(ONLY)
@@ -161,13 +161,13 @@ inline start_term() {
 inline check_transaction() {
     count = 0;
     for (p : 0 .. 1) {
-        k = transaction[t].stored_at[p];
+        k = transaction[judged].stored_at[p];
         do
         :: k != 0 && k < logs[p].committed && IS_BATCH(logs[p].at[k]) -> k++
         :: else -> break
         od;
         marker = (k <= logs[p].committed -> logs[p].at[k] : NONE);
-        CHECK(is_readable, marker == COMMIT || !transaction[t].is_done || transaction[t].wish != COMMIT);
+        CHECK(is_readable, marker == COMMIT || !transaction[judged].is_done || transaction[judged].wish != COMMIT);
         /* The first leader after a restore would write that marker. */
         if
         :: IS_BATCH(marker) && HAS_JOINED(DURABLE, p) && transaction[marker].epoch == WRITER_OF(DURABLE) ->
@@ -178,12 +178,12 @@ inline check_transaction() {
         count = count + (marker == COMMIT)
     }
     CHECK(is_whole, count != 1);
-    CHECK(is_wanted, count == 0 || transaction[t].wish == COMMIT || transaction[t].wish == UNAWAITED);
-    REACH(t == TRANSACTIONS && count == 2)
+    CHECK(is_wanted, count == 0 || transaction[judged].wish == COMMIT || transaction[judged].wish == UNAWAITED);
+    REACH(judged == TRANSACTIONS && count == 2)
 }
 
 inline check_all() {
-    for (t : 1 .. TRANSACTIONS) {
+    for (judged : 1 .. TRANSACTIONS) {
         check_transaction()
     }
     for (p : 0 .. 1) {

@@ -468,6 +468,7 @@ class Nats(Scenario):
 
     def test_a_topic_that_is_not_utf8_stops_nothing(self) -> None:
         self.start_bridge([{"filter": "in/#", "topic": "in", "key": "k"}])
+        self.mq("topics", "create", "in")  # the bridge does so only for a message that arrives
         with socket.create_connection(("127.0.0.1", self.mqtt_port)) as device:
             device.sendall(packet(0x10, text(b"MQTT") + b"\x04\x02\x00\x3c" + text(b"device")))
             self.assertEqual(device.recv(4, socket.MSG_WAITALL), b"\x20\x02\x00\x00")

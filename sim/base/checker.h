@@ -444,8 +444,11 @@ struct WorldView {
     // The disk that a broker had before it became blank; null once it has fetched this log again.
     const ReplacedDisk* disk_before_blank(std::size_t broker, PartitionKey log) const {
         const auto found = replaced.find(broker);
-        return found != replaced.end() && is_being_rebuilt(durable[broker], log) ? &found->second
-                                                                                 : nullptr;
+        if (found == replaced.end() || !is_being_rebuilt(durable[broker], log)) return nullptr;
+        const ReplacedDisk* disk = &found->second;
+        while (disk->earlier != nullptr && is_being_rebuilt(disk->logs, log))
+            disk = disk->earlier.get();
+        return disk;
     }
 };
 

@@ -23,7 +23,7 @@ Image copy_logs(const Image& image) {
                 copy->files[file] = image.read(file, 0, UINT32_MAX);
         }
     }
-    for (const char* directory : {"journal", "metadata"}) {
+    for (const char* directory : {"journal", "metadata", "replica"}) {
         for (const std::string& file : list(directory))
             copy->files[file] = image.read(file, 0, UINT32_MAX);
     }

@@ -12,8 +12,10 @@ namespace mortar::sim {
 class SalvagedRecords;
 
 struct ReplacedDisk {
-    Image logs;  // a copy of `topics`, `journal` and `metadata`
+    Image logs;  // a copy of `topics`, `journal`, `metadata` and `replica`
     std::shared_ptr<const SalvagedRecords> salvaged;  // null unless it had corrupt files
+    // The disk that this one had replaced. It stands for the logs that this one had yet to fetch.
+    std::shared_ptr<const ReplacedDisk> earlier = nullptr;
 };
 
 Image copy_logs(const Image& image);

@@ -62,9 +62,12 @@ void CorruptionWatch::before_wipe(BrokerNode& broker) {
     const std::size_t index = broker.index();
     // A blank broker has confirmed nothing since it lost the disk before.
     if (read_state(broker.durable_image())) {
-        state_.view.replaced[index] = {
-            copy_logs(broker.durable_image()),
-            corruptions_.has_file(index) ? corruptions_.salvaged(index) : nullptr};
+        ReplacedDisk disk{copy_logs(broker.durable_image()),
+                          corruptions_.has_file(index) ? corruptions_.salvaged(index) : nullptr};
+        if (const auto earlier = state_.view.replaced.find(index);
+            earlier != state_.view.replaced.end())
+            disk.earlier = std::make_shared<const ReplacedDisk>(earlier->second);
+        state_.view.replaced[index] = std::move(disk);
     }
     corruptions_.forget(index);
     std::erase_if(state_.view.rotten, [index](const auto& copy) { return copy.first == index; });

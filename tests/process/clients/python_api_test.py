@@ -335,10 +335,15 @@ class Consuming(BrokerTest):
     def test_sigterm_lets_the_handler_finish(self):
         self.fill("a", "b")
         worker = self.python("""if True:
-            import signal, sys, mortarmq
+            import select, signal, sys, mortarmq
             consumer = mortarmq.Client(sys.argv[1]).consume("t", "g")
             signal.signal(signal.SIGTERM, lambda *_: (consumer.close(), print("closing", flush=True)))
-            consumer.run(lambda message: (print(message.text, flush=True), sys.stdin.read()))
+            def handle(message):
+                print(message.text, flush=True)
+                # Python handles a signal that arrives just before a blocking call only once that has returned.
+                while not select.select([sys.stdin], [], [], 0.1)[0]:
+                    pass
+            consumer.run(handle)
         """, stdin=subprocess.PIPE)
         self.assertEqual(worker.stdout.readline(), "a\n")
         worker.send_signal(signal.SIGTERM)

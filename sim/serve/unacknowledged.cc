@@ -27,8 +27,8 @@ class UnacknowledgedFinder : public KafkaChecker {
     // on_broker_frame comes before the contents of a native frame, and after those of a Kafka frame.
     void on_pub_ok(const PubRequest& pub, const wire::PubResult& result) override {
         const std::uint64_t sequence = result.sequence.value;
-        acks_[{pub.conn, frame_counts_[pub.conn]}] = {
-            {{pub.asked, sequence, sequence}, pub.digest}};
+        const Ack ack{{pub.asked, sequence, sequence}, pub.digest};
+        acks_[{pub.conn, frame_counts_[pub.conn]}] = std::vector{ack};
     }
     void on_batch_ok(KafkaTicks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset) override {

@@ -1,5 +1,6 @@
 // SyncedCopies: which brokers have synced a record, for the checkers of durability.
-// A corrupt replica counts for the records that it had really synced, and a replaced disk only while its broker is blank.
+// A corrupt replica counts for the records that it had really synced, and a replaced disk only for the logs that
+// its broker has yet to fetch again.
 #pragma once
 
 #include "sim/base/checker.h"

@@ -25,7 +25,9 @@ def newest_journal(node):
 
 
 def end_of_rounds(content):
-    return next(at for at in range(BLOCK, len(content), BLOCK) if content.startswith(b"MMQ.", at))
+    marks = [at for at in range(BLOCK, len(content), BLOCK) if content.startswith(b"MMQ.", at)]
+    assert marks, f"a journal file of {len(content)} bytes has no END mark"
+    return marks[0]
 
 
 def overwrite(path, offset, content):
@@ -46,6 +48,19 @@ def begin_round(node):
     (salt,) = struct.unpack_from(">Q", content, 17)
     os.truncate(newest_journal(node), end + 16)
     overwrite(newest_journal(node), end, struct.pack(">QII", (salt + end) % 2**64, 100_000, 0))
+
+
+def freeze(node):
+    node.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+
+
+def kill_between_writes(*nodes):
+    """SIGKILL can end a write after its first page, and the journal then has no END mark to edit. SIGSTOP lets the write finish."""
+    for node in nodes:
+        freeze(node)
+    for node in nodes:
+        node.kill()
 
 
 def stamp_of(node):
@@ -98,7 +113,7 @@ class ForcedElection(ClusterCase):
     def test_a_round_that_never_completed_needs_no_command(self):
         self.c.kill()
         self.publish("on two nodes")
-        self.cluster.kill()
+        kill_between_writes(self.a, self.b)
         for node in (self.a, self.b):
             begin_round(node)
             node.start()
@@ -106,9 +121,9 @@ class ForcedElection(ClusterCase):
         self.assertIn("journal_tail_torn", self.a.log.read_text())
 
     def test_two_uncertain_nodes_keep_what_either_has(self):
-        self.a.kill()
+        kill_between_writes(self.a)
         self.publish("not on the forced node")
-        self.cluster.kill()
+        kill_between_writes(self.b, self.c)
         for node in (self.a, self.b):
             cut_off_end_mark(node)
             node.start()
@@ -123,7 +138,7 @@ class ForcedElection(ClusterCase):
         self.assertIn("election_forced", self.a.log.read_text())
 
         # The permission is used up.
-        self.cluster.kill()
+        kill_between_writes(self.a, self.b)
         cut_off_end_mark(self.a)
         self.a.start()
         self.b.start()
@@ -132,7 +147,8 @@ class ForcedElection(ClusterCase):
         self.assert_serves()
 
     def test_the_last_node_continues_after_it_has_missed_messages(self):
-        self.continue_on_the_last_node(next(node for node in self.cluster.nodes if node is not self.cluster.leader()))
+        leader = self.cluster.leader()
+        self.continue_on_the_last_node(next(node for node in self.cluster.nodes if node is not leader))
 
     def test_the_last_node_continues_after_it_has_missed_an_election(self):
         self.continue_on_the_last_node(self.cluster.leader())
@@ -172,8 +188,7 @@ class ForcedElection(ClusterCase):
             wait_until(lambda node=node: self.holds(node, self.values[-1]), "the message on that node")
             # A copy without stamps begins a new series, which nobody can tell from the present.
             wait_until(lambda node=node: stamp_of(node) > 0, "the first stamp")
-            node.process.send_signal(signal.SIGSTOP)
-            os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+            freeze(node)
             shutil.copytree(node.data, self.cluster.root / f"snapshot{node.number}")
             copied = stamp_of(node)
             node.process.send_signal(signal.SIGCONT)

@@ -258,7 +258,10 @@ class Damaged(Case):
     def test_the_records_after_a_destroyed_block_are_found(self):
         self.start_with(values := numbered(1, 100))
         segment, = self.segments()
-        overwrite(segment, 10 * BLOCK, bytes(BLOCK))
+        # Records after the damage are believed only if a checksum ties their block to the next, so the write must go on that far.
+        content = segment.read_bytes()
+        block = next(each for each in range(3, 22) if not any(content.startswith(b"MMQ+", (each + more) * BLOCK) for more in range(4)))
+        overwrite(segment, block * BLOCK, bytes(BLOCK))
         kept = values_of(self.export("orders", code=1))
         self.assertIn(len(values) - len(kept), (4, 5))
         self.expect("orders", [value for value in values if value in kept], "sequences .* cannot be read")

@@ -249,7 +249,16 @@ class Configuration(LoginCase):
 
 class ThreeNodes(LoginCase):
     def create_topic(self, identity: Identity, name: str, node: Node) -> str:
-        return str(self.as_holder(identity, node).call("CreateTopics", topics=[{"name": name, "replicas": -1}])["topics"][0]["error"])
+        """Retries as a client does while a leader is being elected or is slow. A request that timed out may have created the topic."""
+        errors: list[str] = []
+
+        def is_decided() -> bool:
+            response = self.as_holder(identity, node).call("CreateTopics", topics=[{"name": name, "replicas": -1}])
+            errors.append(str(response["topics"][0]["error"]))
+            return errors[-1] not in ("REQUEST_TIMED_OUT", "NOT_CONTROLLER")
+
+        self.wait_until(is_decided, "the leader's decision")
+        return "NONE" if errors[-1] == "TOPIC_ALREADY_EXISTS" and "REQUEST_TIMED_OUT" in errors else errors[-1]
 
     def test_librdkafka_has_the_rights_of_its_subject(self) -> None:
         self.start_with_certificates(3)

@@ -162,7 +162,12 @@ struct BrokerParts {
         const bool is_full =
             reserving_disk.is_enabled() && monitor->space()->free_bytes < RESERVE_BYTES_DEFAULT;
         storage.journal().set_disk_full(is_full);
-        if (is_full) space.preallocated_bytes = disk.preallocated_journal_bytes();
+        if (is_full) {
+            // The records that still wait for their round will take their part of it.
+            const std::uint64_t room = disk.preallocated_journal_bytes();
+            const std::uint64_t waiting_bytes = storage.partitions()->unflushed_bytes();
+            space.preallocated_bytes = room - std::min(room, waiting_bytes);
+        }
         replica->on_space_sampled(space);
     }
 
@@ -404,8 +409,10 @@ void Broker::build_maintenance() {
     monitor.has_failed_log = [&storage, &disk = parts_->bad_block_disk,
                               &converter = *parts_->converter] {
         if (disk.has_failed_read() || converter.prevents_leading()) return true;
+        // On a full disk, a refused round is how the journal moves to a spare file. If that fails too, its logs close.
+        if (storage.journal().is_broken() && !storage.journal().is_disk_full()) return true;
         return storage.partitions()->closed_count() > 0 || storage.metadata()->is_closed() ||
-               storage.journal().is_broken() || storage.keeper()->keeps_failing();
+               storage.keeper()->keeps_failing();
     };
     monitor.longest_wait = [&disk = parts_->timing_disk] { return disk.longest_wait(); };
     monitor.unwritten_bytes = [&storage] {

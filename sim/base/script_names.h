@@ -88,6 +88,7 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "fail-to-sync-the-rename-of-a-repair",
                                                 "hand-over-while-a-backup-is-idle",
                                                 "let-the-old-leader-decide-a-split-vote",
-                                                "lose-a-voter-before-the-last-vote"};
+                                                "lose-a-voter-before-the-last-vote",
+                                                "fetch-into-a-slow-spare-file"};
 
 }  // namespace mortar::sim

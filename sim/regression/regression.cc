@@ -50,6 +50,7 @@ constexpr std::array REGRESSION_SCRIPTS = {
     hand_over_while_a_backup_is_idle,
     let_the_old_leader_decide_a_split_vote,
     lose_a_voter_before_the_last_vote,
+    fetch_into_a_slow_spare_file,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 

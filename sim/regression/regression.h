@@ -52,6 +52,7 @@ Result<void> lose_power_after_the_last_kafka_member_left(Site& site);
 Result<void> lose_the_newest_metadata_files(Site& site);
 
 Result<void> fill_a_disk_before_a_journal_round(Site& site);
+Result<void> fetch_into_a_slow_spare_file(Site& site);
 
 Result<void> hand_over_while_a_backup_is_idle(Site& site);
 Result<void> let_the_old_leader_decide_a_split_vote(Site& site);

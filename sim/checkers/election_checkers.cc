@@ -20,8 +20,10 @@ class LeaseBacked : public Checker {
 
     void on_peer_frame(const PeerFrameSent& frame) override {
         switch (frame.op) {
+            case peer::Op::HEARTBEAT:
+                return on_heartbeat(frame, frame.as<peer::Heartbeat>());
             case peer::Op::HEARTBEAT_OK:
-                return on_heard(frame, frame.as<peer::HeartbeatOk>().leader_epoch);
+                return on_heard(frame, frame.as<peer::HeartbeatOk>());
             case peer::Op::RELEASE:
                 released_ = std::max(released_, frame.as<peer::Release>().leader_epoch);
                 return;
@@ -67,11 +69,21 @@ class LeaseBacked : public Checker {
         LeaderEpoch leader_epoch;
         MonoTime at;
     };
-    void on_heard(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
+    void on_heartbeat(const PeerFrameSent& frame, const peer::Heartbeat& heartbeat) {
+        heartbeats_[frame.conn].try_emplace({heartbeat.leader_epoch, heartbeat.sent_at}, frame.now);
+    }
+    // A promise counts from when the heartbeat left. Its response may leave long after the follower has heard it, as after a pause.
+    void on_heard(const PeerFrameSent& frame, const peer::HeartbeatOk& response) {
         constexpr std::int64_t MILLION = 1'000'000;
-        heard_[frame.from] = {leader_epoch, frame.now};
-        MonoTime& until = promised_until_[leader_epoch][frame.from];
-        until = std::max(until, frame.now + LEASE * MILLION / (MILLION + frame.drift_ppm));
+        auto& heartbeats = heartbeats_[frame.conn];
+        const auto answered = heartbeats.find({response.leader_epoch, response.sent_at});
+        const MonoTime left_at = answered == heartbeats.end() ? frame.now : answered->second;
+        if (answered != heartbeats.end()) heartbeats.erase(heartbeats.begin(), answered);
+        Heard& heard = heard_[frame.from];
+        if (heard.leader_epoch != response.leader_epoch || heard.at < left_at)
+            heard = {response.leader_epoch, left_at};
+        MonoTime& until = promised_until_[response.leader_epoch][frame.from];
+        until = std::max(until, left_at + LEASE * MILLION / (MILLION + frame.drift_ppm));
     }
     // As long as the promises of enough followers for a majority last.
     MonoTime backed_until(const ReplicaView& leader) {
@@ -90,13 +102,15 @@ class LeaseBacked : public Checker {
         judge(heard.leader_epoch <= released_ || frame.now >= heard.at + LEASE_HELD,
               "a broker that answered a heartbeat votes for nobody until that lease is over", [&] {
                   return Seen{fmt::format(
-                      "broker{} votes in leader_epoch {}, {} ms after it answered the leader of {}",
+                      "broker{} votes in leader_epoch {}, {} ms after a heartbeat of {}",
                       frame.from + 1, leader_epoch.value, (frame.now - heard.at).to_ms(),
                       heard.leader_epoch.value)};
               });
     }
 
     const WorldView& world_;
+    // When each one left in true time, by its leader_epoch and its sent_at.
+    std::map<ConnId, std::map<std::pair<LeaderEpoch, MonoTime>, MonoTime>> heartbeats_;
     std::map<std::size_t, Heard> heard_;  // by follower: the last heartbeat that it answered
     std::map<LeaderEpoch, std::map<std::size_t, MonoTime>> promised_until_;  // by follower
     LeaderEpoch released_;

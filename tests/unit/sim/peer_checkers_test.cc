@@ -199,29 +199,50 @@ TEST_F(ClaimsDurable, fires_for_producer_windows_ahead_of_their_log) {
     expect_broken_by([&] { checker_->on_log_folder_synced(0, KEY); }, "covers only");
 }
 
-using LeaseBacked = PeerChecker<21>;
+class LeaseBacked : public PeerChecker<21> {
+  protected:
+    void heartbeat(std::size_t leader, std::size_t follower, LeaderEpoch leader_epoch,
+                   Duration response_delay = {}) {
+        const MonoTime sent_at = now_ - seconds(5);  // by the leader's own clock
+        say(leader, follower, peer::Heartbeat{leader_epoch, sent_at, false, {}});
+        now_ = now_ + response_delay;
+        say(follower, leader, peer::HeartbeatOk{leader_epoch, sent_at, {}});
+    }
+};
+
+TEST_F(LeaseBacked, counts_a_promise_from_the_heartbeat_and_not_from_a_late_response) {
+    heartbeat(0, 1, OLD, milliseconds(700));
+    lead(0, OLD, milliseconds(300));
+    now_ = now_ + milliseconds(300);
+    say(1, 2, peer::Prepare{NEW});
+    heartbeat(1, 2, NEW, milliseconds(700));
+    expect_broken_by([&] { lead(1, NEW, milliseconds(301)); }, "a lease ends before");
+    now_ = now_ + milliseconds(249);
+    say(2, 0, peer::Prepare{NEW.next()});
+    EXPECT_NE(broken().find("votes for nobody"), std::string::npos);
+}
 
 TEST_F(LeaseBacked, fires_when_a_fast_clock_ends_the_promise_before_the_lease) {
     drift_ppm_ = 20'000;
-    say(1, 0, peer::HeartbeatOk{OLD, {}, {}});
+    heartbeat(0, 1, OLD);
     lead(0, OLD, milliseconds(980));
     expect_broken_by([&] { lead(0, OLD, milliseconds(981)); }, "a lease ends before");
 }
 
 TEST_F(LeaseBacked, fires_for_a_vote_inside_a_lease) {
-    say(2, 0, peer::HeartbeatOk{OLD, {}, {}});
+    heartbeat(0, 2, OLD);
     now_ = now_ + milliseconds(100);
-    say(1, 0, peer::HeartbeatOk{OLD, {}, {}});
+    heartbeat(0, 1, OLD);
     now_ = now_ + milliseconds(900);
     say(2, 1, peer::Prepare{NEW});
     expect_broken_by([&] { say(1, 2, vote(NEW)); }, "votes for nobody");
 }
 
 TEST_F(LeaseBacked, lets_a_leader_release_its_own_lease_and_no_later_one) {
-    say(1, 0, peer::HeartbeatOk{OLD, {}, {}});
+    heartbeat(0, 1, OLD);
     say(0, 1, peer::Release{OLD, {}});
     say(1, 2, vote(NEW));
-    say(1, 2, peer::HeartbeatOk{NEW, {}, {}});
+    heartbeat(2, 1, NEW);
     expect_broken_by([&] { say(1, 0, peer::Prepare{NEW.next()}); }, "votes for nobody");
 }
 

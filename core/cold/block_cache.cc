@@ -1,9 +1,17 @@
 #include "core/cold/block_cache.h"
 
+#include <algorithm>
+
 namespace mortar {
 namespace {
 
 constexpr std::uint64_t OVERSIZED_PART_FACTOR = 4;
+
+bool expects_reader(const BlockCache::Slot& slot) {
+    const auto is_there = [](const auto& reader) { return !reader.expired(); };
+    return !slot.first_read && (slot.demand.is_looked_up ||
+                                std::ranges::any_of(slot.demand.expected_readers, is_there));
+}
 
 }  // namespace
 
@@ -37,6 +45,14 @@ void BlockCache::on_read(const BlockRef& ref, Sequence from, Sequence next) {
         --demand.reader_count;
     } else {
         relist(slot, Slot::Use::SPENT);
+    }
+}
+
+void BlockCache::on_missed(const std::shared_ptr<const void>& reader) {
+    for (Slot& slot : whole_) {
+        if (slot.first_read) continue;
+        std::erase_if(slot.demand.expected_readers,
+                      [&reader](const auto& each) { return each.lock() == reader; });
     }
 }
 
@@ -96,13 +112,14 @@ bool BlockCache::free_needed(std::size_t waiting_count) {
     return true;
 }
 
-// On a busy node a reader may be late for its block. Fetching another in its place would only add to the load.
+// On a busy node a reader may be late for its block. Fetching another in its place would only add to the load. But a
+// reader that has gone, or needs another block first, must not keep everybody waiting as long.
 BlockCache::Slots::iterator BlockCache::find_due_whole() {
     const MonoTime now = clock_.now();
     for (auto slot = whole_.begin(); slot != whole_.end(); ++slot) {
         const Duration age = now - slot->listed_at;
         if (age < options_.reader_grace) break;
-        if (slot->first_read || age >= options_.reader_idle / 2) return slot;
+        if (!expects_reader(*slot) || age >= options_.reader_idle / 2) return slot;
     }
     return whole_.end();
 }

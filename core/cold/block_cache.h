@@ -9,6 +9,8 @@
 
 #include <list>
 #include <map>
+#include <memory>
+#include <vector>
 
 #include "core/base/memory_account.h"
 #include "core/cold/cold_options.h"
@@ -34,6 +36,9 @@ struct BlockDemand {
     std::uint32_t reader_count = 0;  // who waited for it, and have not reached its end
     Sequence position = {};          // where they read next
     std::uint32_t window = 0;        // of the read-ahead that asked for it, in blocks
+    // Who waited for it, and has not asked for another block since it arrived. They may just be late.
+    std::vector<std::weak_ptr<const void>> expected_readers = {};
+    bool is_looked_up = false;  // a look-up may come back for it without waiting
 };
 
 class BlockCache {
@@ -63,6 +68,8 @@ class BlockCache {
     Slot* find(const BlockRef& ref);
     // A reader has taken the records from `from` to before `next`.
     void on_read(const BlockRef& ref, Sequence from, Sequence next);
+    // A reader needs a block that is not here, so it is not late for those that are.
+    void on_missed(const std::shared_ptr<const void>& reader);
 
     // Makes room for a block that will be fetched. waiting_count: the readers whose blocks are not in the cache.
     bool reserve(std::uint64_t bytes, Urgency urgency, std::size_t waiting_count);

@@ -22,6 +22,7 @@ constexpr std::uint64_t BYTES_PER_TIMEOUT = 4U << 20;
 Result<BlockFetcher::Pending> BlockFetcher::demand(const BlockRef& ref, Sequence sequence,
                                                    StoreWait& wait) {
     const std::shared_ptr<StoreWait::State>& waiter = wait.state();
+    cache_.on_missed(waiter);
     const auto found = requests_.find(ref);
     if (found == requests_.end() && waiter->awaited_bytes > 0 &&
         waiter->awaited_bytes + ref.memory_bytes() > options_.cache_bytes / AWAITED_SHARE_DIVISOR)
@@ -38,6 +39,7 @@ Result<BlockFetcher::Pending> BlockFetcher::demand(const BlockRef& ref, Sequence
         changed_.notify_all();
     }
     request->demand.position = std::min(request->demand.position, sequence);
+    if (wait.purpose() == StoreWait::Purpose::LOOK_UP) request->demand.is_looked_up = true;
     add_waiter(*request, waiter);
     return request->pending;
 }
@@ -245,6 +247,7 @@ void BlockFetcher::on_received(const Shared& request, ByteVector bytes) {
         std::ranges::count_if(request->waiters, [](const auto& each) { return !each.expired(); });
     if (request->is_awaited)
         request->demand.reader_count = std::max(static_cast<std::uint32_t>(waiter_count), 1U);
+    request->demand.expected_readers.assign(request->waiters.begin(), request->waiters.end());
     cache_.insert(ref, *std::move(block), request->demand);
     end(*request);
 }

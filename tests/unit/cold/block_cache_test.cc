@@ -132,6 +132,43 @@ TEST_F(ColdCache, a_block_waits_for_a_reader_that_is_late) {
     });
 }
 
+// As after a fetch that returned what it had, when its client then goes on elsewhere.
+TEST_F(ColdCache, a_block_whose_reader_has_gone_soon_gives_way) {
+    options.cache_bytes = BLOCK_BYTES / 2;
+    run_cold([&] {
+        add_cold_blocks(2);
+        {
+            StoreWait wait;
+            ASSERT_TRUE(messages.stored()
+                            .read(*fiber, KEY, block_start(0), block_start(0), UINT64_MAX,
+                                  {.store_wait = &wait})
+                            .is(ErrorCode::STORE_UNAVAILABLE));
+        }
+        const Duration waited = consume(*fiber, block_start(1), 1, {});
+        EXPECT_GE(waited, options.reader_grace);
+        EXPECT_LT(waited, options.reader_idle / 2);
+        EXPECT_EQ(get_count, 2U);
+    });
+}
+
+// As when a retry becomes due while a group waits for its next messages.
+TEST_F(ColdCache, a_block_soon_gives_way_when_its_reader_needs_another_one_first) {
+    options.cache_bytes = BLOCK_BYTES / 2;
+    run_cold([&] {
+        add_cold_blocks(2);
+        StoreWait wait;
+        const auto read = [&](Sequence sequence) {
+            return messages.stored().read(*fiber, KEY, sequence, sequence, UINT64_MAX,
+                                          {.store_wait = &wait});
+        };
+        ASSERT_TRUE(read(block_start(1)).is(ErrorCode::STORE_UNAVAILABLE));
+        ASSERT_TRUE(wait.wait(*fiber, NEVER).ok());
+        ASSERT_TRUE(read(block_start(0)).is(ErrorCode::STORE_UNAVAILABLE));
+        ASSERT_TRUE(wait.wait(*fiber, env.clock.now() + options.reader_idle / 2).ok());
+        EXPECT_TRUE(read(block_start(0)).ok());
+    });
+}
+
 TEST_F(ColdCache, a_thousand_slow_readers_each_keep_a_part_of_their_block) {
     options.cache_bytes = 256 * BLOCK_BYTES;
     run_cold([&] {

@@ -71,8 +71,9 @@ TierOptions tier_options(const Params& params) {
 
 ColdOptions cold_options(const Params& params) {
     ColdOptions options;
-    options.cache_bytes = params["object_cache_bytes"];
-    options.index_cache_bytes = options.cache_bytes / 4;
+    // If every block took the whole cache, the readers would take turns, and need longer than a run allows for their backlogs.
+    options.cache_bytes = std::max(params["object_cache_bytes"], 4 * params["value_bytes_max"]);
+    options.index_cache_bytes = params["object_cache_bytes"] / 4;
     options.read_ahead_block_count = 4;
     options.request_count_max = 6;
     options.request_timeout = seconds(2);

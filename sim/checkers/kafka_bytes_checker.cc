@@ -1,6 +1,6 @@
 // 75: a log that stores a Kafka batch as one record has the producer's bytes, and Fetch returns these until compaction.
 // The batch's checksum stands for the bytes. A topic's codec or timestamp type can change them, and then a fetched
-// batch must have that codec.
+// batch must have that codec. An imported batch may skip offsets, and is then unpacked for a fetch that begins inside it.
 #include <algorithm>
 #include <array>
 #include <unordered_set>
@@ -48,7 +48,7 @@ class KafkaBytesKept final : public KafkaChecker {
             fetched_[fetched.log].push_back({static_cast<std::uint64_t>(batch.base_offset) + 1,
                                              world_.trimmed_through(fetched.log).value,
                                              batch.checksum, fetched.bytes_max, reads_zstd,
-                                             batch.codec});
+                                             batch.codec, fetched.asked_offset});
         }
     }
 
@@ -68,7 +68,7 @@ class KafkaBytesKept final : public KafkaChecker {
         }
         for (const FetchedBatch& batch : std::exchange(fetched_[key], {})) {
             if (const SeenRecord* stored = find_batched(batch.sequence))
-                judge_fetched(key, batch, *stored);
+                judge_fetched(key, batch, *stored, has_gaps(log, stored->span));
         }
     }
 
@@ -80,20 +80,28 @@ class KafkaBytesKept final : public KafkaChecker {
         std::int32_t bytes_max = 0;
         bool reads_zstd = false;
         kafka_wire::Codec codec = kafka_wire::Codec::NONE;
+        std::int64_t asked_offset = 0;
     };
     struct Encoding {
         std::optional<kafka_wire::Codec> codec;
         bool has_append_time = false;
     };
 
-    void judge_fetched(PartitionKey log, const FetchedBatch& batch, const SeenRecord& stored) {
+    static bool has_gaps(const std::map<std::uint64_t, SeenRecord>& log, const SeenSpan& span) {
+        return std::any_of(log.lower_bound(span.first), log.upper_bound(span.last),
+                           [](const auto& each) { return each.second.is_gap; });
+    }
+
+    void judge_fetched(PartitionKey log, const FetchedBatch& batch, const SeenRecord& stored,
+                       bool is_sparse) {
         const bool is_partly_removed = stored.span.first <= batch.trimmed;
         const bool is_unreadable = stored.span.is_zstd && !batch.reads_zstd;
         MORTAR_SOMETIMES(is_partly_removed && batch.sequence > stored.span.first,
                          "batch checker: the rest of a trimmed batch is fetched");
         MORTAR_SOMETIMES(is_unreadable, "batch checker: an old Fetch meets Zstandard");
         const bool is_too_large = std::cmp_greater(stored.span.kafka_bytes, batch.bytes_max);
-        if (is_partly_removed || is_unreadable || is_too_large) return;
+        const bool is_entered = std::cmp_greater_equal(batch.asked_offset, stored.span.first);
+        if (is_partly_removed || is_unreadable || is_too_large || (is_sparse && is_entered)) return;
         expect(batch.sequence == stored.span.first && batch.checksum == stored.span.kafka_checksum,
                "a batch is fetched as it is stored", log, stored);
         expect(encodings_[log.topic_id].codec.value_or(batch.codec) == batch.codec,

@@ -112,7 +112,7 @@ class KafkaCheckers : public ::testing::Test {
         for (const auto& checker : checkers)
             checker->on_log_view(LOG, log, {});
     }
-    void store_as_one_record(const Batch& batch) {
+    void store_as_one_record(const Batch& batch, std::size_t skipped_count = 0) {
         const ByteVector bytes = encode_batch(batch);
         ByteVector stored;
         encode_record(stored, {Sequence(log.size() + 1),
@@ -124,7 +124,7 @@ class KafkaCheckers : public ::testing::Test {
                                {},
                                ByteSpan(bytes).subspan(17),
                                {},
-                               batch.count()});
+                               batch.count() + skipped_count});
         const ParsedRecord parsed = parse_seen_record(stored).value();
         for (const SeenRecord& message : parsed.messages())
             log[message.sequence] = message;
@@ -185,6 +185,28 @@ TEST_F(KafkaCheckers, report_a_batch_that_is_fetched_in_another_codec) {
     produce(compressed(first), 0);
     fetch(0, 2, first);
     store_as_one_record(compressed(first));
+    EXPECT_EQ(broken(), "a batch is fetched as it is stored");
+}
+
+TEST_F(KafkaCheckers, report_a_batch_that_is_unpacked_for_a_fetch_inside_it) {
+    produce(first, 0);
+    fetch(1, 2, batch_of(1, {"b"}), 1);
+    store_as_one_record(first);
+    EXPECT_EQ(broken(), "a batch is fetched as it is stored");
+}
+
+TEST_F(KafkaCheckers, accept_an_unpacked_batch_with_gaps_only_for_a_fetch_inside_it) {
+    checkers.clear();
+    checkers.push_back(make_kafka_bytes_checker(view, violations));
+    Batch sparse = first;
+    sparse.keeps_offsets = true;
+    sparse.records.front().offset = 0;
+    sparse.records.back().offset = 2;
+    fetch(1, 3, batch_of(1, {"b"}), 2);
+    store_as_one_record(sparse, 1);
+    EXPECT_EQ(broken(), "");
+    fetch(0, 3, batch_of(0, {"a"}));
+    store(sparse, 0);
     EXPECT_EQ(broken(), "a batch is fetched as it is stored");
 }
 

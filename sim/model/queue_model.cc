@@ -398,7 +398,7 @@ void QueueModel::check_waits(Group& group) {
         const QueuePartition& partition = group.partitions[wait.partition];
         // The broker reports no read of a share worker.
         const bool waits_for_store =
-            worker->is_share_waiting && context_.host().is_cold(partition.place(wait.sequence));
+            worker->is_share_waiting && partition.is_behind_store(wait.sequence);
         if (!is_waiting(*worker) || !partition.is_deliverable(wait.sequence) || waits_for_store) {
             worker->wait.reset();
             continue;

@@ -470,6 +470,18 @@ std::optional<std::uint64_t> QueuePartition::deliverable() const {
     return is_deliverable(sequence) ? std::optional(sequence) : std::nullopt;
 }
 
+// The broker may release a due message well before the model insists on it, above all while its clock drifts or after a step.
+bool QueuePartition::is_behind_store(std::uint64_t sequence) const {
+    const std::uint64_t wall_unix_ms = context_.host().wall_unix_ms();
+    const auto lowest = std::ranges::find_if(messages_, [wall_unix_ms](const auto& each) {
+        const Message& message = each.second;
+        return message.state == State::READY ||
+               (message.state == State::DELAYED && message.released_unix_ms <= wall_unix_ms);
+    });
+    return context_.host().is_cold(
+        place(lowest == messages_.end() ? sequence : std::min(sequence, lowest->first)));
+}
+
 void QueuePartition::check_timers() {
     look_at_wall_clock();
     const bool knows_time = !stepped_at_ || context_.is_late(*stepped_at_ + STEP_NOTICED_WITHIN);

@@ -60,6 +60,8 @@ class QueuePartition {
     // The lowest message that a worker could get now.
     std::optional<std::uint64_t> deliverable() const;
     bool is_deliverable(std::uint64_t sequence) const;
+    // Only the object store has this message, or a lower one that the broker may have to hand out first.
+    bool is_behind_store(std::uint64_t sequence) const;
     std::uint64_t last_touched() const { return next_first_ - 1; }
     // With all sequences before the group's start.
     std::uint64_t settled_count() const { return next_first_ - 1 - messages_.size(); }

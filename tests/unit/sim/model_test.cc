@@ -1,6 +1,7 @@
 // The delivery model accepts a correct history, and names the guarantee that a wrong one breaks.
 #include <gtest/gtest.h>
 
+#include "sim/model/queue_partition.h"
 #include "sim/model/term_model.h"
 
 namespace mortar::sim::model_test {
@@ -258,6 +259,50 @@ TEST_F(UnfairModel, counts_again_after_a_quarantine_between_two_idle_checks) {
     ASSERT_EQ(broken, "");
     pass_over(1);
     EXPECT_EQ(broken, "C8");
+}
+
+// Three messages are committed, and only the object store has the first.
+class ColdQueue : public ::testing::Test, public QueueHost {
+  public:
+    Time now() const override { return SECOND; }
+    Time awake_for() const override { return SECOND; }
+    std::uint64_t wall_unix_ms() const override { return unix_ms; }
+    std::optional<std::uint64_t> readable_end(std::uint64_t, std::uint64_t) const override {
+        return 3;
+    }
+    std::optional<std::uint64_t> log_end(std::uint64_t, std::uint64_t) const override { return 3; }
+    bool is_cold(const Place& place) const override { return place.sequence == 1; }
+    std::uint64_t written_bytes(Connection) const override { return 0; }
+    std::uint64_t queued_bytes(Connection) const override { return 0; }
+    bool is_durable(const LedgerEntry&) override { return true; }
+    std::optional<std::uint64_t> due_time(const Place&) const override { return {}; }
+    bool has_uncommitted_message(const Place&, std::uint64_t) const override { return true; }
+    bool is_store_late(const Place&) const override { return true; }
+    void on_queue_check(QueueRule) override {}
+    void on_violation(const char* rule, const Place&, const std::string&) override {
+        ADD_FAILURE() << rule;
+    }
+    void on_queue_violation(QueueRule, const char* promise, const Place&,
+                            const std::string&) override {
+        ADD_FAILURE() << promise;
+    }
+
+    std::uint64_t unix_ms = 1000;
+};
+
+TEST_F(ColdQueue, has_a_local_message_behind_the_store_only_once_the_cold_one_is_due) {
+    const Settings settings;
+    QueueContext context(*this, settings, 1);
+    const QueueGroup group{GROUP, "g", TOPIC, {.sharing = Sharing::KAFKA}};
+    QueuePast past;
+    QueuePartition partition(context, group, 0, past, Progress());
+    partition.on_deferred(1, 5000);
+    unix_ms = 4999;
+    EXPECT_FALSE(partition.is_behind_store(2));
+    unix_ms = 5000;
+    partition.check_timers();
+    ASSERT_EQ(partition.deliverable(), 2U) << "the broker need not have noticed the step yet";
+    EXPECT_TRUE(partition.is_behind_store(2));
 }
 
 }  // namespace

@@ -330,6 +330,7 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
     const auto it = groups_.find(group_id);
     if (it == groups_.end()) return states;
     states.reserve(it->second->partition_count());
+    const Topic* topic = metadata_.catalog().find_topic(it->second->topic_id());
     for (std::size_t i = 0; i < it->second->partition_count(); ++i) {
         Delivery::PartitionState state;
         state.partition = PartitionIndex(static_cast<std::uint16_t>(i));
@@ -339,6 +340,9 @@ std::vector<Delivery::PartitionState> GroupStore::group_state(GroupId group_id) 
             state.last_seq = source->is_offline()
                                  ? std::max(source->commit_seq(), source->end().last)
                                  : source->commit_seq();
+        // As in TopicView::range_of: share workers get what has left the log, even if a new leader lacks its commit.
+        if (state.last_seq && topic != nullptr)
+            state.last_seq = std::max(*state.last_seq, topic->log_trimmed_through(i));
         state.is_offline = source != nullptr && source->is_offline();
         const DeliveryBook& book = it->second->partition(state.partition).book();
         state.ack_floor = it->second->partition(state.partition).committed_floor();

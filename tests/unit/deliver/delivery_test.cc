@@ -162,6 +162,18 @@ TEST(Delivery, settles_everything_while_members_come_and_go) {
     }
 }
 
+// A new leader can commit a step of compaction or retention before any follower has confirmed the partition's own log.
+TEST(Delivery, reports_what_has_left_the_log_as_committed) {
+    DeliveryBench bench;
+    bench.propose(FormatRaised{2});
+    bench.propose(FormatRaised{3});
+    bench.publish_many(5);
+    const Client client(bench, "g");
+    bench.propose(RetentionAdvanced{.trimmed = {{testing::TOPIC, {Sequence(8)}}}});
+    ASSERT_EQ(bench.table().find({testing::TOPIC, PartitionIndex(0)})->commit_seq(), Sequence(5));
+    EXPECT_EQ(bench.state().last_seq, Sequence(8));
+}
+
 // What is in flight, and answered too late to be known, takes no room for ever. covers REB-02
 TEST(Delivery, every_leader_counts_anew_what_is_unsettled) {
     constexpr std::uint64_t MESSAGES = 40;

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "core/base/assert.h"
 #include "core/base/hash.h"
@@ -29,7 +30,6 @@ void ProducerChecker::on_call(Id id, Call call) {
     Message& message = messages_[call.digest];
     message.producer = id;
     message.number = messages_.size();
-    message.keyless_number = producer.keyless_count;
     message.called_at = clock_.now();
     message.due = message.called_at + producer.options.delivery_timeout;
     message.session = producer.library->link().session();
@@ -53,8 +53,8 @@ void ProducerChecker::on_returned(std::uint64_t digest, const Result<void>& acce
     // The first call to a topic includes its lookup.
     message.due = std::max(message.due, clock_.now());
     producer.known_topics.insert(message.call.topic);
-    if (message.call.key.empty()) ++producer.keyless_count;
-    message.may_skip_turn = producer.has_met_unavailable_partition;
+    if (message.call.key.empty()) producer.keyless.push_back(digest);
+    message.avoidable = producer.unavailable;
     producer.unresolved.insert(digest);
     producer.unresolved_bytes += message.call.bytes;
     const std::size_t count = producer.unresolved.size();
@@ -162,18 +162,33 @@ void ProducerChecker::on_pub(const PubRequest& request) {
     judge_partition(*message, request.asked.partition);
 }
 
-void ProducerChecker::judge_partition(Message& message, PartitionIndex partition) {
+void ProducerChecker::judge_partition(const Message& message, PartitionIndex partition) {
     const Call& call = message.call;
-    const std::uint64_t count = call.partition_count;
-    std::uint64_t expected = fnv1a32(as_byte_span(call.key)) % count;
-    if (call.key.empty()) {
-        if (message.may_skip_turn) return;
-        std::optional<std::uint64_t>& offset = producers_[message.producer].keyless_offset;
-        if (!offset) offset = partition.value + count - message.keyless_number % count;
-        expected = (*offset + message.keyless_number) % count;
+    judge(call.key.empty()
+              ? takes_turns(producers_[message.producer], call.partition_count)
+              : partition.value == fnv1a32(as_byte_span(call.key)) % call.partition_count,
+          "P1: a key decides the partition, and others take turns", [&] {
+              return seen(message, fmt::format("does not belong in partition {}", partition.value));
+          });
+}
+
+// Some of the messages may not have been sent, so it follows every rotation that fits those that were.
+bool ProducerChecker::takes_turns(const Producer& producer, std::uint64_t partition_count) const {
+    std::set<std::uint64_t> turns;
+    for (std::uint64_t partition = 0; partition < partition_count; ++partition)
+        turns.insert(partition);
+    for (const std::uint64_t digest : producer.keyless) {
+        const Message& message = messages_.at(digest);
+        for (const std::uint64_t turn : std::exchange(turns, {})) {
+            for (std::uint64_t passed = 0; passed < partition_count; ++passed) {
+                const std::uint64_t chosen = (turn + passed) % partition_count;
+                if (!message.sent_to || message.sent_to->partition.value == chosen)
+                    turns.insert((chosen + 1) % partition_count);
+                if (!message.avoidable.contains(chosen)) break;
+            }
+        }
     }
-    judge(partition.value == expected, "P1: a key decides the partition, and others take turns",
-          [&] { return seen(message, fmt::format("belongs in partition {}", expected)); });
+    return !turns.empty();
 }
 
 void ProducerChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& result) {
@@ -190,7 +205,7 @@ void ProducerChecker::on_pub_error(const PubRequest& request, std::uint16_t code
     const ErrorInfo& error = *find_error(code);
     if (error.outcome == ErrorOutcome::UNKNOWN) message->unknown_outcomes.insert(error.code);
     if (error.code == ErrorCode::QUORUM_LOST || error.code == ErrorCode::DIVERGENT_COMMITTED)
-        producers_[message->producer].has_met_unavailable_partition = true;
+        producers_[message->producer].unavailable.insert(request.asked.partition.value);
     // An unknown producer's second message gets it too, if the first was refused.
     const bool is_alone = producers_[message->producer].options.partition_window == 1;
     if (error.code != ErrorCode::SEQ_EXPIRED || !is_alone) return;

@@ -52,13 +52,12 @@ class ProducerChecker final : public Checker {
     struct Message {
         Id producer = 0;
         Call call;
-        std::uint64_t number = 0;          // among all calls
-        std::uint64_t keyless_number = 0;  // among its producer's accepted calls without a key
+        std::uint64_t number = 0;  // among all calls
         MonoTime called_at;
         MonoTime due;
         std::uint64_t session = 0;  // of the link, at the call
         bool had_room = false;
-        bool may_skip_turn = false;
+        std::set<std::uint64_t> avoidable;  // the partitions that it may pass over without a key
         bool is_resolved = false;
         bool is_withdrawn = false;  // the application was told that it was never sent
         std::optional<PartitionKey> sent_to;
@@ -74,14 +73,14 @@ class ProducerChecker final : public Checker {
         std::size_t timed_out_count = 0;  // the library may still hold them
         std::size_t timed_out_bytes = 0;
         std::set<std::string> known_topics;
-        std::uint64_t keyless_count = 0;
-        std::optional<std::uint64_t> keyless_offset;
-        bool has_met_unavailable_partition = false;  // which later messages without a key avoid
+        std::vector<std::uint64_t> keyless;   // the digests of its accepted calls without a key
+        std::set<std::uint64_t> unavailable;  // the partitions that have refused it as such
         client::ProducerStats told;
     };
 
     Message* find(std::uint64_t digest);
-    void judge_partition(Message& message, PartitionIndex partition);
+    void judge_partition(const Message& message, PartitionIndex partition);
+    bool takes_turns(const Producer& producer, std::uint64_t partition_count) const;
     void judge_error(Message& message, const Error& error);
     bool is_in_time(const Message& message) const;
     static Seen seen(const Message& message, const std::string& text);

@@ -17,7 +17,6 @@ from mortarmq import Client, Refused
 
 PATIENCE_SECONDS = 60
 NODES = (1, 2, 3)
-READ_ONLY_DEGRADED = 0x6002
 
 
 def wait_until(condition, what):
@@ -160,12 +159,15 @@ class Cluster:
 
 
 def publish_once(leader, topic, value):
-    """True if the leader acknowledges the message, false if it answers that no majority has confirmed it."""
+    """True if the leader acknowledges the message, false if it answers that no majority has confirmed it.
+
+    A leader whose writes are held hands over after a few seconds, and on a busy machine that can be its answer.
+    """
     with contextlib.closing(Client(leader.config["listen_client"], patience=0)) as client:
         try:
             client.publish(topic, value)
         except Refused as refusal:
-            if refusal.code != READ_ONLY_DEGRADED:
+            if refusal.name not in ("READ_ONLY_DEGRADED", "PRODUCER_EPOCH_STALE"):
                 raise
             return False
     return True

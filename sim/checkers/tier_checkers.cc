@@ -56,7 +56,9 @@ class TierCheckers::ColdReadChecker final : public StoreChecker {
             return;
         const std::uint32_t leader_epoch = scene_.history.find(log, record.value)->leader_epoch;
         const auto end = static_cast<std::uint64_t>(std::max<std::int64_t>(end_offset, 0));
-        const std::optional<SeenRecord> last = scene_.history.find(log, end);
+        std::optional<SeenRecord> last = scene_.history.find(log, end);
+        // The present epoch ends with the leader's log, whose last records no disk may have yet.
+        if (!last && end > known_end.value) last = scene_.history.find(log, known_end.value);
         const std::optional<SeenRecord> next =
             end < known_end.value ? scene_.history.find(log, end + 1) : std::nullopt;
         MORTAR_SOMETIMES(next && next->leader_epoch > leader_epoch,

@@ -8,6 +8,7 @@ namespace {
 
 constexpr int FETCH_ROUNDS_MAX = 6;
 constexpr Duration FOLLOWER_ERROR_BACKOFF = milliseconds(200);
+constexpr std::int64_t BACKLOG_RECORDS_MIN = 32;
 
 KafkaPartitions partitions_in(const kafka_wire::Fetch& request) {
     KafkaPartitions partitions;
@@ -16,6 +17,23 @@ KafkaPartitions partitions_in(const kafka_wire::Fetch& request) {
             partitions.emplace(topic.name, partition.index);
     }
     return partitions;
+}
+
+bool shows_backlog(const kafka_wire::Fetch& request, const kafka_wire::Fetch::Response& response) {
+    std::map<KafkaPartition, std::int64_t> offsets;
+    for (const auto& topic : request.topics) {
+        for (const kafka_wire::Fetch::Partition& partition : topic.partitions)
+            offsets[{topic.name, partition.index}] = partition.offset;
+    }
+    for (const auto& topic : response.topics) {
+        for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions) {
+            const auto asked = offsets.find({topic.name, fetched.index});
+            if (asked != offsets.end() &&
+                fetched.high_watermark >= asked->second + BACKLOG_RECORDS_MIN)
+                return true;
+        }
+    }
+    return false;
 }
 
 }  // namespace
@@ -64,8 +82,12 @@ Result<KafkaPartitions> ReplicaFetcher::ask_once(Fiber& fiber, KafkaConnection& 
         }
     }
     std::map<std::int32_t, Result<void>> sent;
-    for (const auto& [node_id, part] : parts)
+    // Real clients fetch from each broker on its own. This one waits for all, so an idle follower must not hold up a backlog.
+    const bool is_in_hurry = std::exchange(leader_has_backlog_, false);
+    for (auto& [node_id, part] : parts) {
+        if (is_in_hurry && node_id != LEADER) part.wait_ms_max = 0;
         sent.emplace(node_id, send(fiber, leader, node_id, part));
+    }
     const MonoTime deadline =
         node_.clock().now() + milliseconds(request.wait_ms_max) + options_.timeout;
     KafkaPartitions open;
@@ -89,6 +111,7 @@ Result<KafkaPartitions> ReplicaFetcher::ask_once(Fiber& fiber, KafkaConnection& 
             open.merge(partitions_in(part));
         } else {
             if (response->error != kafka_wire::NO_ERROR) results.error = response->error;
+            if (node_id == LEADER) leader_has_backlog_ = shows_backlog(part, *response);
             for (const auto& topic : response->topics) {
                 for (const Fetch::Fetched& fetched : topic.partitions) {
                     if (take(node_id, {topic.name, fetched.index}, fetched)) {

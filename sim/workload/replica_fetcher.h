@@ -57,6 +57,7 @@ class ReplicaFetcher {
     std::map<KafkaPartition, std::int32_t> replicas_;
     std::map<std::int32_t, Source> sources_;
     bool must_back_off_ = false;
+    bool leader_has_backlog_ = false;  // by its last response
 };
 
 }  // namespace mortar::sim

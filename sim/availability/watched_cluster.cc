@@ -82,6 +82,11 @@ Result<void> WatchedCluster::watch_until_caught_up() {
 }
 
 Result<void> WatchedCluster::finish() {
+    // No bound holds for such a consumer, so it gets its backlog over a healthy link.
+    const auto is_slowed = [this](const Traffic& traffic) {
+        return checker_.reads_from_slow_follower(traffic);
+    };
+    if (std::ranges::any_of(traffic_, is_slowed)) heal_links();
     MORTAR_TRY(watch_until_caught_up());
     for (Traffic& traffic : traffic_)
         traffic.stop();

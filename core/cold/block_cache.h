@@ -1,7 +1,8 @@
 // BlockCache holds the blocks that were fetched from the object store, and decides which of them give way to others.
 // Shape:     blocks that no reader needs go first, and then those that were fetched ahead. A block that has a reader is kept for
 //            reader_grace from its first read, and may then be cut down to what that reader needs next. So a thousand slow
-//            readers each keep a part, where whole blocks would displace one another.
+//            readers each keep a part, where whole blocks would displace one another. A block that nobody has read yet is
+//            kept for half of reader_idle, but only while the reader that asked for it may still come.
 // Suspends:  nothing.
 // Invariant: the blocks and the reservations stay within cache_bytes and within the room of the node's account. Only a block that
 //            is alone may be larger.

@@ -36,6 +36,7 @@ class WatchedCluster {
     // Until every client has finished with all that has been offered to it by now.
     Result<void> watch_until_caught_up();
     // Offers no more, and expects each message to be acknowledged and received.
+    // It first heals all links if a consumer reads from a follower whose link to it is slow.
     Result<void> finish();
 
     // As kill -9: the kernel closes its connections.

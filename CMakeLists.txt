@@ -32,8 +32,13 @@ set(MORTAR_FIBER_STACK_KB "" CACHE STRING "fiber stack size in KiB; empty = by b
 find_program(MORTAR_CCACHE ccache)
 if(MORTAR_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # Another worktree or clone finds what this one has compiled.
+  # If ccache cannot tell that `c++` is GCC, as with a wrapper script, it shares no precompiled header and nothing that uses one.
+  set(compiler_type auto)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    set(compiler_type gcc)
+  endif()
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
-    CCACHE_SLOPPINESS=pch_defines,time_macros ${MORTAR_CCACHE})
+    CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_COMPILERTYPE=${compiler_type} ${MORTAR_CCACHE})
 endif()
 find_program(MORTAR_MOLD mold)
 if(MORTAR_MOLD)

@@ -54,7 +54,7 @@ constexpr std::string_view FETCH_FROM_SCHEMA = R"({"enum":["leader","rack","spre
 constexpr std::string_view RULES_SCHEMA = R"({"type":"string","minLength":1})";
 constexpr std::string_view SUPER_USERS_SCHEMA = R"({"type":"string"})";
 constexpr std::string_view PRIORITY_SCHEMA =
-    R"({"type":"array","minItems":1,"maxItems":3,"uniqueItems":true,)"
+    R"({"type":"array","minItems":1,"maxItems":8,"uniqueItems":true,)"
     R"("items":{"type":"integer","minimum":0,"maximum":65535}})";
 constexpr std::string_view PATH_SCHEMA = R"({"type":"string","minLength":1,"maxLength":4096})";
 constexpr std::string_view BOOLEAN_SCHEMA = R"({"type":"boolean"})";
@@ -156,7 +156,7 @@ constexpr Key KEYS[] = {
                              print_priority, PRIORITY_SCHEMA, false),
     flag_key<&Config::join>(
         "join",
-        "never found a cluster, but take the members from the data directory or "
+        "never start a new cluster, but take the members from the data directory or "
         "from the nodes in peers, which may then be 1 to 8; true or false"),
     address_key<&Config::listen_client>("listen_client", "address for clients"),
     address_key<&Config::listen_peer>("listen_peer", "address for the other nodes"),
@@ -183,7 +183,7 @@ constexpr Key KEYS[] = {
         "1..1024", 1, 1024),
     number_key<&Config::idle_group_hold_minutes>(
         "idle_group_hold_minutes",
-        "a native group without members holds messages against retention for this time, "
+        "a native or share group without members holds messages against retention this long, "
         "1..5256000, or 0 for ever",
         "0..5256000", 0, 5'256'000),
     number_key<&Config::memory_max_bytes>(

@@ -51,6 +51,10 @@ for key, about in schema["properties"].items():
 assert numbers == 22, numbers
 
 peer = {"node_id": 0, "addr": "a.example:7189"}
+five_peers = [{"node_id": number, "addr": f"127.0.0.1:{7189 + 10 * number}"} for number in range(5)]
+peer_key = pathlib.Path(folder.name, "peer.key")
+peer_key.touch(mode=0o600)
+peer_key.write_text("ab" * 32)
 for config in (
     {},
     {"_comment": ["anything", 1]},
@@ -66,6 +70,7 @@ for config in (
     {"ws_origins": []},
     {"ws_origins": ["https://example.org", "http://localhost:*"]},
     {"peers": [peer], "leader_priority": [0]},
+    {"peers": five_peers, "leader_priority": [4, 3, 2, 1, 0], "peer_key_file": str(peer_key)},
     {"peers": [peer | {"client_addr": "b.example:7188"}]},
 ):
     expect(True, config)

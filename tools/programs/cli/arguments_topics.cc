@@ -130,10 +130,10 @@ void add_topics_purge(cmdline::App& topics, Invocation& invocation) {
 
 void add_topics_give_up(cmdline::App& topics, Invocation& invocation) {
     cmdline::App& command =
-        *topics.add_subcommand("give-up", "accept the loss of messages in a quarantined partition");
+        *topics.add_subcommand("give-up", "accept the loss of messages in an offline partition");
     TopicsGiveUp& give_up = bind_command(command, invocation, Access::DESTRUCTIVE, topics_give_up);
     command.add_option("TOPIC", give_up.name, "topic of the partition")->required();
-    command.add_option("--partition", give_up.partition, "quarantined partition")
+    command.add_option("--partition", give_up.partition, "offline partition")
         ->range(0, 1023)
         ->required();
     command.add_flag("--dry-run", give_up.is_dry_run, "only show what would be kept");

@@ -50,7 +50,8 @@ Result<Message> Consumer::next(Fiber& fiber, MonoTime deadline) {
         }
         if (fatal_) return *fatal_;
         ++waiting_count_;
-        if (!sub_.batch.empty()) work_.notify_one();
+        is_idle_ = true;
+        if (!sub_.batch.empty() || sub_.is_on_demand) work_.notify_one();
         Result<void> waited = messages_.wait(fiber, deadline);
         --waiting_count_;
         if (waited.is(ErrorCode::TIMED_OUT) && join_refusal_)
@@ -78,6 +79,8 @@ bool Consumer::hand_out(const Message& message) {
     const bool is_quick = now - delivery->leased_at < sub_.lease / PREFETCH_LEASE_PARTS;
     if (is_quick && prefetch_count_ < options_.credit_count) ++prefetch_count_;
     sub_.held.set_stage(*delivery, Delivery::Stage::IN_HAND);
+    delivery->staged_at = now;
+    is_idle_ = false;
     if (is_renewal_due(delivery->leased_at, now, sub_.lease))
         renew_lease(message.delivery_id, *delivery, now);
     ++stats_.handed_out;
@@ -271,6 +274,7 @@ MonoTime Consumer::do_due_work(MonoTime now) {
     if (!sub_.batch.empty() && (sub_.batch_due <= now || is_awaited)) flush_batch();
     send_refused(now);
     release_abandoned(now);
+    release_overdue();
     finish_revokes(now);
     if (sub_.next_renewal <= now) renew_leases(now);
     if (may_pull() && sub_.pull_not_before <= now) pull();
@@ -301,7 +305,7 @@ bool Consumer::has_credit() const {
 
 bool Consumer::may_pull() const {
     return (sub_.pending_pull_count == 0 || may_pull_early()) && !closing_ && has_credit() &&
-           sub_.settling_count < SETTLING_COUNT_MAX && queue_.size() < prefetch_count_;
+           sub_.settling_count < SETTLING_COUNT_MAX && wanted_count() > 0;
 }
 
 // The response to a PULL comes only after every earlier ACK is committed. Waiting for it would limit the consumer to two
@@ -321,8 +325,8 @@ void Consumer::pull() {
     pull.assignment_epoch = sub_.assignment_epoch;
     pull.ownership_epochs = wire::OwnershipEpochs(packed);
     sub_.pull_complete_at.reset();
-    if (prefetch_count_ < options_.credit_count) {
-        pull.max_msgs = static_cast<std::uint16_t>(prefetch_count_ - queue_.size());
+    if (sub_.is_on_demand || prefetch_count_ < options_.credit_count) {
+        pull.max_msgs = static_cast<std::uint16_t>(wanted_count());
     } else if (sub_.settling_count > 0) {
         pull.max_msgs = static_cast<std::uint16_t>(free_credit_count());
         sub_.pull_complete_at = stats_.received + pull.max_msgs;
@@ -482,7 +486,7 @@ void Consumer::on_msg(const wire::Msg& msg) {
     delivery.sequence = msg.sequence;
     delivery.ownership_epoch = msg.ownership_epoch;
     delivery.bytes = msg.key.size() + msg.value.size();
-    delivery.leased_at = env_.clock.now();
+    delivery.staged_at = delivery.leased_at = env_.clock.now();
     delivery.fingerprint = fingerprint_of(msg);
     Delivery* added = sub_.held.add(msg.delivery_id, delivery);
     if (added == nullptr) {

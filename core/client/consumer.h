@@ -80,6 +80,8 @@ struct ConsumerOptions {
     // Creates a shared group, or requires one (GROUP_EXISTS_MISMATCH, UPGRADE_REQUIRED). With the default credit_count, the broker
     // adapts how many messages this member holds. Any other count is used as it is.
     bool shared = false;
+    // In a shared group, prefetched messages go back to the broker once one has waited for a third of the lease.
+    bool releases_overdue = false;
 };
 
 struct Message {
@@ -167,6 +169,7 @@ class Consumer : private LinkHandler {
         wire::NackReason reason = wire::NackReason::RETRY;
         std::shared_ptr<AckWaiter> waiter;
         std::optional<std::uint32_t> delay_ms = {};
+        bool is_release = false;
     };
     struct Revoke {
         wire::Notice notice;
@@ -178,6 +181,8 @@ class Consumer : private LinkHandler {
         bool is_leaving = false;  // to subscribe again in the next session
         bool has_left = false;    // close sent the LEAVE
         bool is_renewed = false;  // the broker accepted RENEW
+        // Nothing is prefetched, from a release until the application has finished a message quickly.
+        bool is_on_demand = false;
         std::uint8_t traits = 0;
         Duration lease;
         Duration rebalance_timeout;
@@ -248,6 +253,11 @@ class Consumer : private LinkHandler {
     void renew_leases(MonoTime now);
     void renew_lease(DeliveryId delivery_id, Delivery& delivery, MonoTime now);
 
+    bool is_long_wait(MonoTime since) const;
+    void release_overdue();
+    // How many more messages the queue should get.
+    std::size_t wanted_count() const;
+
     void on_assign(const wire::Notice& notice);
     void on_revoke(const wire::Notice& notice);
     void finish_revokes(MonoTime now);
@@ -298,6 +308,8 @@ class Consumer : private LinkHandler {
     UnconfirmedAcks unconfirmed_acks_;
     GroupId group_id_;  // to which they were sent
     std::uint64_t group_moved_in_session_ = 0;
+    // The latest call of next has found nothing, and nothing was released since.
+    bool is_idle_ = false;
     std::size_t waiting_count_ = 0;      // fibers in next
     int subscribe_failure_count_ = 0;    // in a row
     std::optional<Error> join_refusal_;  // since the latest subscription

@@ -46,6 +46,7 @@ struct Delivery {
     // Of the latest copy, if the broker sent the message again while it was held. The broker knows it by this id only.
     std::optional<DeliveryId> redelivery_id = {};
     std::uint64_t fingerprint = 0;  // of its MessageIdentity
+    MonoTime staged_at = {};        // when it was queued, or handed out
 };
 
 class Holdings {

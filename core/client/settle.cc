@@ -6,6 +6,7 @@
 #include "core/client/consumer.h"
 #include "core/client/delay.h"
 #include "core/client/refusals.h"
+#include "core/wire/release.h"
 
 namespace mortar::client {
 
@@ -99,6 +100,7 @@ void Consumer::settle(const Message& message, Settlement settlement) {
                       make_error(ErrorCode::INVALID_ARGUMENT, "the message was settled before"));
         return;
     }
+    if (sub_.is_on_demand && !is_long_wait(delivery->staged_at)) sub_.is_on_demand = false;
     const bool was_over =
         !sub_.is_renewed && is_lease_over(delivery->leased_at, env_.clock.now(), sub_.lease);
     sub_.held.set_stage(*delivery, Delivery::Stage::SETTLING);
@@ -196,6 +198,7 @@ void Consumer::send_settlement(const Settlement& settlement) {
         wire::Nack nack = make_settlement<wire::Nack>(settlement.delivery_id, *delivery);
         nack.reason = settlement.reason;
         nack.delay_ms = settlement.delay_ms;
+        if (settlement.is_release) nack.flags = wire::NACK_FLAG_RELEASE;
         link_.send(wire::Op::NACK, encoded(nack), std::move(answer));
     } else {
         link_.send(wire::Op::ACK,
@@ -279,7 +282,7 @@ void Consumer::release_abandoned(MonoTime now) {
 
 void Consumer::confirm(const Settlement& settlement, const Delivery& delivery) {
     if (settlement.is_nack) {
-        ++stats_.nacked;
+        if (!settlement.is_release) ++stats_.nacked;
     } else {
         ++stats_.acked;
         unconfirmed_acks_.confirm(delivery.partition, delivery.sequence);

@@ -4,6 +4,7 @@
 
 #include "core/base/assert.h"
 #include "core/group/observer.h"
+#include "core/wire/release.h"
 
 namespace mortar {
 
@@ -127,6 +128,8 @@ void DeliveryService::handle_nack(Session& session, const wire::Nack& nack, Repl
     const Result<GroupPartition*> target = settle_target(
         session, nack.subscription_id, nack.topic_id, nack.partition, nack.ownership_epoch);
     if (!target.ok()) return reply.error(target.error());
+    if (wire::is_release(nack) && (*target)->book().is_shared())
+        return (*target)->release(nack.seq, nack.delivery_id, std::move(reply));
     if (nack.delay_ms) {
         if (const Result<void> valid = check_delay(nack); !valid.ok())
             return reply.error(valid.error());

@@ -253,6 +253,13 @@ void GroupPartition::nack_with_delay(Sequence sequence, DeliveryId delivery_id, 
     write_failure(book_.fail_until(sequence, due_unix_ms), is_first, std::move(reply));
 }
 
+void GroupPartition::release(Sequence sequence, DeliveryId delivery_id, Reply reply) {
+    if (!book_.is_current_delivery(sequence, delivery_id))
+        return reply.error(unknown_delivery("this delivery has ended"));
+    apply(book_.release(sequence));
+    reply.ok();
+}
+
 void GroupPartition::progress(Sequence sequence, DeliveryId delivery_id, Reply reply) {
     if (!book_.is_current_delivery(sequence, delivery_id))
         return reply.error(unknown_delivery("this delivery has ended"));

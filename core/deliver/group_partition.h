@@ -83,6 +83,8 @@ class GroupPartition final : public Ledger::Writer {
     void nack(Sequence sequence, DeliveryId delivery_id, wire::NackReason reason, Reply reply);
     // A failure, after which the message waits for this time in place of a backoff. QUOTA_EXCEEDED.
     void nack_with_delay(Sequence sequence, DeliveryId delivery_id, Duration delay, Reply reply);
+    // Only in a shared partition. The message is ready again without a failure, so there is nothing to commit.
+    void release(Sequence sequence, DeliveryId delivery_id, Reply reply);
     void progress(Sequence sequence, DeliveryId delivery_id, Reply reply);
     // It becomes a dead letter without a delivery. False if it is not due to be sent any more.
     bool reject_undeliverable(Sequence sequence);

@@ -176,6 +176,8 @@ class DeliveryBook {
     Ended expire_shared(MonoTime now, Rng& jitter, const StatusOf& status_of);
     Ended release_holder(Holder holder, bool is_clean, MonoTime now, Rng& jitter,
                          DeliveryId unsent_from);
+    // LEASED -> READY, as if this delivery had not happened.
+    Ended release(Sequence sequence);
     // NO_HOLDER unless the message is LEASED.
     Holder holder_of(Sequence sequence) const;
 

@@ -38,6 +38,17 @@ DeliveryBook::Ended DeliveryBook::release_holder(Holder holder, bool is_clean, M
     return ended;
 }
 
+DeliveryBook::Ended DeliveryBook::release(Sequence sequence) {
+    Run message = take(sequence);
+    MORTAR_ASSERT(is_shared() && message.state == State::LEASED);
+    Ended ended;
+    ended.returned.push_back(message.as_returned());
+    --message.deliveries;
+    message.rest(State::READY);
+    put(message);
+    return ended;
+}
+
 void DeliveryBook::end_shared_leases(std::vector<Run> runs, bool is_clean, MonoTime now,
                                      Rng& jitter, const StatusOf& status_of, Ended& ended) {
     std::ranges::sort(runs, {}, &Run::reference);

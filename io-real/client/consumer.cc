@@ -136,6 +136,7 @@ mortar::client::ConsumerOptions Consumer::Impl::core_options() const {
                             : mortar::wire::StartPolicy::EARLIEST;
     core.credit_count = std::max<std::uint16_t>(options.credit_count, 1);
     core.shared = options.shared;
+    core.releases_overdue = core.credit_count == mortar::client::CREDIT_COUNT_DEFAULT;
     // The broker would need many jobs to learn how many of them run at once. One more keeps 128 threads from getting the default.
     if (options.concurrency > 1 && core.credit_count == mortar::client::CREDIT_COUNT_DEFAULT)
         core.credit_count = static_cast<std::uint16_t>(

@@ -66,7 +66,8 @@ export interface ConsumeOptions {
   start?: "earliest" | "latest";
   /**
    * How many unsettled messages the consumer may hold, including prefetched ones. Default 256.
-   * In a shared group the default follows how long the jobs take, or is twice the `concurrency`.
+   * In a shared group the default follows how long the jobs take, or is twice the `concurrency`, and prefetched jobs go to other
+   * workers once one has waited for a third of the lease.
    */
   credit?: number;
   /**

@@ -261,6 +261,7 @@ const SUB_FLAG_TRAITS = 8;
 const Trait = { SHARED: 1, DELAYS: 2 };
 const ACK_FLAG_PROGRESS = 1;
 const NACK_FLAG_DELAY = 1;
+const NACK_FLAG_RELEASE = 2;
 const WORK_QUEUES_FORMAT = 5;
 
 function encodeName(what, name) {
@@ -386,6 +387,7 @@ const progressFrame = (message) => messageRequest(Op.ACK, 2, message).u16(ACK_FL
 
 const nackFrame = (message, reason, delayMs) => (delayMs === undefined ? messageRequest(Op.NACK, 3, message).u8(reason).u16(0)
   : messageRequest(Op.NACK, 7, message).u8(reason).u16(NACK_FLAG_DELAY).u32(delayMs)).frame;
+const releaseFrame = (message) => messageRequest(Op.NACK, 3, message).u8(NackReason.requeue).u16(NACK_FLAG_RELEASE).frame;
 
 // `head` is the bytes that a CONTROL_ACK repeats.
 function readNotice(reader) {
@@ -1900,6 +1902,7 @@ function consumerSettings({ warn }, options) {
     handler, concurrency, warn,
     isShared: strictFlag("shared", shared),
     adapts: shared && options.credit === undefined && concurrency === 1,
+    releasesOverdue: options.credit === undefined,
     onError: guarded(onError ?? ((error) => console.error(error))),
     reportsChanges: Boolean(onAssigned || onRevoked),
     onAssigned: guarded(onAssigned),
@@ -2277,6 +2280,8 @@ class UnconfirmedAcks {
 // ---- deliveries.js
 // The messages that one subscription holds: their queue, their leases, and their ACKs and NACKs.
 
+const QUEUE_WAIT_LEASE_PARTS = 3; // the broker's prefetch window aims at no longer a wait either
+
 class Deliveries {
   #connection;
   #terms;
@@ -2288,6 +2293,7 @@ class Deliveries {
   #busyCounts = new Map(); // by partition
   #abandoned = [];
   #settlingCount = 0; // ACKs and NACKs that await their outcome
+  prefetches = true; // false from a release until the application has finished a message quickly
 
   constructor(connection, terms, onSettled, warn) {
     this.#connection = connection;
@@ -2310,7 +2316,8 @@ class Deliveries {
       original.leasedAt = now();
       return null;
     }
-    const delivery = { name, frame, identity: identityOf(frame), leasedAt: now(), settled: null };
+    const at = now();
+    const delivery = { name, frame, identity: identityOf(frame), leasedAt: at, stagedAt: at, settled: null };
     this.#unsettled.set(name, delivery);
     if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);
@@ -2322,7 +2329,8 @@ class Deliveries {
     const delivery = this.#queue.shift();
     if (!delivery) return null;
     this.#setBusy(delivery, true);
-    if (this.#terms.isRenewed) delivery.leasedAt = now();
+    delivery.stagedAt = now();
+    if (this.#terms.isRenewed) delivery.leasedAt = delivery.stagedAt;
     // If the process dies, the broker blames the marked messages and the lowest of each partition. One that has been here
     // before may be what kills it, so it is marked at once.
     if (delivery.frame.attempt > 1) this.#connection.send(progressFrame(delivery.frame));
@@ -2332,9 +2340,17 @@ class Deliveries {
   // Resolves with true once the broker has committed the settlement, and with false if the message may come again.
   settle(delivery, nackReason, delayMs) {
     if (this.#unsettled.get(delivery.name) !== delivery) return (delivery.settled = Promise.resolve(false));
-    this.#unsettled.delete(delivery.name);
-    this.#setBusy(delivery, true);
-    return (delivery.settled = this.#sendSettlement(delivery, nackReason, delayMs));
+    this.prefetches ||= !this.#isLongAgo(delivery.stagedAt);
+    const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason, delayMs);
+    return (delivery.settled = this.#sendSettlement(delivery, frame, delayMs));
+  }
+
+  // Gives prefetched jobs that this worker does not get to back to the others.
+  releaseOverdue(isPulling) {
+    if (this.#queue.length === 0 || !this.#isLongAgo(this.#queue[0].stagedAt)) return;
+    this.prefetches = false;
+    if (isPulling) return;
+    for (const delivery of this.#queue.splice(0)) delivery.settled = this.#sendSettlement(delivery, releaseFrame(delivery.frame));
   }
 
   // Waits for the responses to the ACKs and NACKs sent so far.
@@ -2380,6 +2396,8 @@ class Deliveries {
     }
   }
 
+  #isLongAgo(at) { return now() - at >= this.#terms.leaseMs / QUEUE_WAIT_LEASE_PARTS; }
+
   #setBusy(delivery, isBusy) {
     if (this.#busy.has(delivery) === isBusy) return;
     if (isBusy) this.#busy.add(delivery);
@@ -2393,8 +2411,9 @@ class Deliveries {
     if (this.#terms.isRenewed) this.#abandoned.push({ frame, dueAt: now() + this.#terms.leaseMs });
   }
 
-  async #sendSettlement(delivery, nackReason, delayMs) {
-    const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason, delayMs);
+  async #sendSettlement(delivery, frame, delayMs = undefined) {
+    this.#unsettled.delete(delivery.name);
+    this.#setBusy(delivery, true);
     this.#settlingCount += 1;
     let error = await this.#connection.call(frame);
     for (let failures = 1; error?.isRetryable; ++failures) {
@@ -2432,6 +2451,8 @@ class Subscription {
   #member;
   #terms;
   #credit;
+  #releasesOverdue;
+  #waitingCount;
   #assignment;
   #onFatal;
   #onWaiting;
@@ -2445,11 +2466,13 @@ class Subscription {
   #activeAt = now();
   #renewedAt = now();
 
-  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting) {
+  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, waitingCount) {
     this.allowsDelays = (traits & Trait.DELAYS) !== 0;
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
+    this.#releasesOverdue = settings.releasesOverdue && (traits & Trait.SHARED) !== 0;
+    this.#waitingCount = waitingCount;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#onWaiting = onWaiting;
@@ -2508,16 +2531,18 @@ class Subscription {
     this.finishRevokes();
   }
 
-  // Asks for messages when the queue is empty or half of the credit is free.
+  // Asks for messages when the queue is empty or half of the credit is free. After a release, it asks only for those who wait.
   pull() {
-    const { queuedCount, unsettledCount, settlingCount } = this.deliveries;
+    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null);
+    const { queuedCount, unsettledCount, settlingCount, prefetches } = this.deliveries;
+    const wantedCount = prefetches ? Infinity : this.#waitingCount() - queuedCount;
     const isHalfFree = unsettledCount <= this.#credit / 2;
     const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;
     // The response to a PULL comes only after every earlier ACK is committed. One that has brought all its messages is over.
     const isPulling = this.#latestPull && !(receivedBefore >= this.#latestPull.completeAt && isHalfFree);
-    if (isFull || isPulling || this.#isDraining) return;
-    const maxCount = settlingCount > 0 ? this.#credit - unsettledCount : 0;
+    if (isFull || isPulling || wantedCount <= 0 || this.#isDraining) return;
+    const maxCount = settlingCount > 0 || !prefetches ? Math.min(this.#credit - unsettledCount, wantedCount) : 0;
     const pull = (this.#latestPull = { completeAt: maxCount ? receivedBefore + maxCount : Infinity });
     this.#connection.send(pullFrame(this.#member, maxCount, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
       if (pull !== this.#latestPull) return; // the response to the latest one decides
@@ -2648,7 +2673,6 @@ class GroupMember {
     let delivery;
     // A copy was queued if it arrived on a new connection while the application still had the original.
     while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery)) this.#settle(deliveries, delivery, null);
-    subscription.pull();
     if (!delivery) return null;
     const taken = delivery;
     const groupId = this.#groupId;
@@ -2664,6 +2688,8 @@ class GroupMember {
     });
     return message;
   }
+
+  pull() { this.#subscription?.pull(); }
 
   failAllInHand() { this.#subscription?.deliveries.failAllInHand(); }
 
@@ -2729,7 +2755,8 @@ class GroupMember {
       if (terms && this.#settings.isShared && !(terms.traits & Trait.SHARED)) return resolve(lacksWorkQueues("a shared group"));
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait,
+          this.#events.waitingCount);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;
@@ -2766,6 +2793,7 @@ class Consumer {
   #changed = new Condition();
   #yieldedAt = now();
   #current = new Set(); // the messages that the handlers or the body of the loop are working on
+  #waitingCount = 0; // of the handlers or loops, those that have found no message
   #isReporting = false; // a rebalance callback is running
   #isClosing = false;
   #isEnded = false;
@@ -2786,6 +2814,7 @@ class Consumer {
       onSettling: (message) => {
         if (!this.#hasHandler) this.#finish(message);
       },
+      waitingCount: () => this.#waitingCount,
       onFatal: (error) => this.#fail(error),
       onWaiting: (error) => client.warn(`${this.#description} cannot join and keeps trying: ${error}`),
     });
@@ -2885,9 +2914,14 @@ class Consumer {
       const message = this.#isReporting ? null : this.#member.take();
       if (message) {
         this.#current.add(message);
+        this.#member.pull();
         return message;
       }
-      await this.#changed.wait();
+      this.#waitingCount += 1;
+      const changed = this.#changed.wait();
+      this.#member.pull();
+      await changed;
+      this.#waitingCount -= 1;
       this.#yieldedAt = now();
     }
     return null;

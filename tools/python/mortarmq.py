@@ -557,7 +557,7 @@ _SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = _PUB_REPLAY = 1
 _PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 _SUB_SHARED, _SUB_TRAITS = 4, 8
 _TRAIT_SHARED, _TRAIT_DELAYS = 1, 2
-_NACK_DELAY = 1
+_NACK_DELAY, _NACK_RELEASE = 1, 2
 WORK_QUEUES_FORMAT = 5
 # The widest window that every message fits in. Each PULL limits what is prefetched.
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
@@ -679,7 +679,7 @@ def encode_heartbeat(subscription: Subscription, is_leaving: bool = False) -> by
 
 
 def encode_settlement(message: Message, delivery_id: int, verdict: str, delay_ms: int | None = None) -> bytes:
-    """`verdict` is "ack", "progress" or the reason of a NACK."""
+    """`verdict` is "ack", "progress", "release" or the reason of a NACK."""
     topic_id = message.topic_id
     if topic_id > _LONG_ID:
         delivery = struct.pack(">HHIHQQQ", message.subscription_id, _LONG_ID, topic_id, message.partition, message.sequence, delivery_id,
@@ -689,6 +689,8 @@ def encode_settlement(message: Message, delivery_id: int, verdict: str, delay_ms
                                message.ownership_epoch)
     if delay_ms is not None:
         return encode_frame(NACK, delivery + struct.pack(">BHI", NACK_REASONS[verdict], _NACK_DELAY, delay_ms))
+    if verdict == "release":
+        return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS["requeue"], _NACK_RELEASE))
     if verdict in NACK_REASONS:
         return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS[verdict], 0))
     return encode_frame(ACK, delivery + struct.pack(">H", _ACK_PROGRESS if verdict == "progress" else 0))
@@ -2727,10 +2729,11 @@ from collections import deque
 
 
 class Delivery:
-    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "taker")
+    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "staged_at", "taker")
 
-    def __init__(self, message: Message, group_id: int) -> None:
+    def __init__(self, message: Message, group_id: int, now: float) -> None:
         self.message, self.group_id = message, group_id
+        self.staged_at = now  # when it was queued, or handed out
         self.latest_id = message.delivery_id  # changes if the broker sends the message again while it is held
         self.is_in_hand = False
         self.taker: Taker = None
@@ -2747,18 +2750,18 @@ class Holdings:
         # What each taker received last and has not settled: its handler is running. This outlives the connection.
         self._running: dict[Taker, Delivery] = {}
 
-    def add(self, message: Message, group_id: int) -> None:
+    def add(self, message: Message, group_id: int, now: float) -> None:
         if delivery := self.held.get((message.partition, message.sequence)):
             delivery.latest_id = message.delivery_id  # a stall let its lease expire; it keeps its place
             return
-        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id)
+        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id, now)
         self.queue.append(delivery)
         self.queued_bytes += len(message.value)
 
-    def hand_out(self, taker: Taker) -> Delivery:
+    def hand_out(self, taker: Taker, now: float) -> Delivery:
         delivery = self.queue.popleft()
         self.queued_bytes -= len(delivery.message.value)
-        delivery.is_in_hand, delivery.taker = True, taker
+        delivery.is_in_hand, delivery.taker, delivery.staged_at = True, taker, now
         self._running[taker] = delivery
         return delivery
 
@@ -2874,7 +2877,7 @@ class LostAcks:
 
 
 class Settlement:
-    """`verdict` is "ack" or the reason of a NACK. The promise gets True if the broker confirms it, and False if it may not count."""
+    """`verdict` is "ack", "release" or a NACK's reason. The promise gets True if the broker confirms it, and False if it may not count."""
 
     def __init__(self, message: Message, verdict: str, deadline: float | None = None, promise: Promise | None = None,
                  delay_ms: int | None = None) -> None:
@@ -2970,6 +2973,7 @@ _KEEPALIVE_SECONDS = 3.0
 _SETTLING_MAX = 4096  # so that the broker keeps reading heartbeats
 _REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
 _REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
+_QUEUE_WAIT_LEASE_PARTS = 3  # the broker's prefetch window aims at no longer a wait either
 _VERSION_RETRIES = 16  # a load balancer may choose an old node many times in a row
 
 
@@ -2985,6 +2989,7 @@ class GroupOptions(NamedTuple):
     is_shared: bool = False
     adapts: bool = False  # the broker decides how many messages it holds, within `prefetch`
     concurrency: int = 1
+    releases_overdue: bool = False  # in a shared group, prefetched messages go back once one has waited too long
 
 
 class Membership:
@@ -2999,6 +3004,7 @@ class Membership:
         self.has_reached_leader = self._has_joined = self._is_upgrading = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pull_empty = False
+        self._prefetches = True  # False from a release until the application has finished a message quickly
         self._pending_pulls = 0
         self._outstanding_messages = 0  # which the latest PULL may still bring
         self._revoked: dict[int, tuple[Notice, float]] = {}
@@ -3021,7 +3027,7 @@ class Membership:
         if self._pending_pulls and (self._outstanding_messages or not self.settler.pending):
             return
         # A 0.1.0 broker would let the leases of prefetched messages expire.
-        target = max(wanted, self._options.prefetch if self.subscription.lease else 0)
+        target = max(wanted, self._options.prefetch if self.subscription.lease and self._prefetches else 0)
         queued = len(self.holdings.queue)
         if target and queued <= (target - 1) // 2 and self.holdings.queued_bytes < _PREFETCH_BYTES and self._loop.is_due(self._retry_at):
             self._pending_pulls += 1
@@ -3045,6 +3051,24 @@ class Membership:
             self._send(encode_heartbeat(self.subscription))
             self._loop.tick_again()
 
+    def release_overdue(self, is_idle: bool) -> None:
+        """Gives prefetched jobs that this worker does not get to back to the others. `is_idle`: the latest receive found nothing."""
+        queue = self.holdings.queue
+        if not (queue and self._options.releases_overdue and self.subscription and self.subscription.is_shared):
+            return
+        if not self._loop.is_due(self._wait_end(queue[0])):
+            return
+        if is_idle and len(self.holdings.held) == len(queue):
+            return  # no job is in the way, and an application that polls rarely and without waiting would never find a message
+        self._prefetches = False
+        if self._pending_pulls:  # it would bring them back; the next renewal ends it
+            return
+        while queue:
+            self._settle_queued(queue[0], "release")
+
+    def on_finished(self, delivery: Delivery) -> None:
+        self._prefetches = self._prefetches or self._loop.now < self._wait_end(delivery)
+
     def mark_in_progress(self, delivery: Delivery) -> None:
         """Renews this lease alone, and makes the message count as failed if the process dies."""
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
@@ -3061,10 +3085,7 @@ class Membership:
         lost_acks.add(ended.message)
         copy = self.holdings.held.get((ended.message.partition, ended.message.sequence))
         if copy and not copy.is_in_hand and lost_acks.take(copy.message):
-            self.holdings.remove_queued(copy)
-            settlement = Settlement(copy.message, "ack")
-            settlement.delivery_id = copy.latest_id
-            self.settler.start(settlement)
+            self._settle_queued(copy, "ack")
 
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
@@ -3086,7 +3107,7 @@ class Membership:
             if self.settler.lost_acks.take(message):
                 self.settler.start(Settlement(message, "ack"))
             else:
-                self.holdings.add(message, self.settler.lost_acks.group_id)
+                self.holdings.add(message, self.settler.lost_acks.group_id, self._loop.now)
             return
         notice = decode_notice(payload)
         self.settler.lost_acks.set_group(notice.group_id)
@@ -3118,6 +3139,16 @@ class Membership:
         self.assignment.revoke_all()
         self.holdings.clear()
         self.settler.on_down()
+
+    def _wait_end(self, delivery: Delivery) -> float:
+        lease = self.subscription and self.subscription.lease
+        return delivery.staged_at + (lease or math.inf) / _QUEUE_WAIT_LEASE_PARTS
+
+    def _settle_queued(self, delivery: Delivery, verdict: str) -> None:
+        self.holdings.remove_queued(delivery)
+        settlement = Settlement(delivery.message, verdict)
+        settlement.delivery_id = delivery.latest_id
+        self.settler.start(settlement)
 
     def _send(self, frame: bytes) -> None:
         self._sent_at = self._loop.now
@@ -3283,6 +3314,7 @@ class Member:
         self._group = Membership(loop, cluster, options, self._on_trouble)
         self.settler = self._group.settler
         self._receivers: deque[Receiver] = deque()
+        self._is_idle = False  # the latest receive has found nothing
         self._joining: list[tuple[float, Promise]] = []
         self._closes: list[CloseRequest] = []
         self._close_promises: list[Promise] = []
@@ -3298,6 +3330,7 @@ class Member:
             receiver.promise.set_exception(self._end_error())
         else:
             self._receivers.append(receiver)
+            self._is_idle = True
 
     def withdraw(self, receiver: Receiver) -> None:
         """The caller was interrupted or cancelled, and does not take its message."""
@@ -3320,6 +3353,7 @@ class Member:
     def settle(self, settlement: Settlement, only_if_held: bool = False) -> None:
         delivery = self._group.holdings.remove(settlement.message)
         if delivery:
+            self._group.on_finished(delivery)
             # The application may have passed a copy with another value.
             settlement.message, settlement.delivery_id = delivery.message, delivery.latest_id
         else:
@@ -3367,6 +3401,7 @@ class Member:
         is_wanted = not self.end and (not self._options.is_on_demand or bool(self._receivers))
         group.link.tick(is_wanted)
         served = self._hand_out()
+        group.release_overdue(self._is_idle)
         if is_wanted:
             group.join()
             group.pull(len(self._receivers), self._pull_wait())
@@ -3387,7 +3422,8 @@ class Member:
             return [(self._receivers.popleft(), change)]
         while self._receivers and self._group.holdings.queue and self._group.assignment.is_reported:
             receiver = self._receivers.popleft()
-            receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker)
+            receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker, self._loop.now)
+            self._is_idle = False
             if not self._options.is_on_demand:
                 self._group.mark_in_progress(delivery)
             served.append((receiver, delivery.message))
@@ -4520,11 +4556,12 @@ def group_options(topic: str, group: str, start: str, prefetch: int | None, reba
         raise ValueError("concurrency needs shared=True, because an exclusive group handles each partition in order")
     # The broker would need many jobs to learn how many of them run at once.
     adapts = check_flag("shared", shared) and prefetch is None and concurrency == 1
+    releases_overdue = prefetch is None
     if prefetch is None:
         prefetch = _PREFETCH_DEFAULT if concurrency == 1 else concurrency
     return GroupOptions(check_name("topic", topic), check_name("group", group), check_choice("start", start, START_POLICIES),
                         check_count("prefetch", prefetch, 0, 0xFFFF), check_seconds("rebalance_timeout", rebalance_timeout),
-                        is_shared=shared, adapts=adapts, concurrency=concurrency)
+                        is_shared=shared, adapts=adapts, concurrency=concurrency, releases_overdue=releases_overdue)
 
 
 class MemberHandle:

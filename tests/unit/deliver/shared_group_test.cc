@@ -1,6 +1,7 @@
 // Several workers of a native group on one partition.
 #include <gtest/gtest.h>
 
+#include "core/wire/release.h"
 #include "tests/unit/deliver/queue_bench.h"
 
 namespace mortar::shared_group_test {
@@ -48,6 +49,42 @@ TEST(SharedGroup, every_member_gets_every_partition_and_loses_none) {
     bench.run_for(milliseconds(50));
     for (Client& worker : bench.workers)
         EXPECT_EQ(wire::decode_notice(worker.take().payload)->partition, PartitionIndex(3));
+}
+
+bool release(Client& worker, const Message& message) {
+    wire::Nack nack = worker.nack_of(message.msg, wire::NackReason::REQUEUE);
+    nack.flags = wire::NACK_FLAG_RELEASE;
+    worker.link.nack(nack);
+    return worker.answered_ok();
+}
+
+TEST(SharedGroup, a_released_job_goes_to_a_waiting_worker_and_keeps_its_attempt) {
+    QueueBench bench;
+    Client& stuck = bench.worker();
+    bench.configure({{SETTING_GROUP_MODE, GROUP_MODE_SHARED}, {"max.attempts", "1"}});
+    bench.publish_jobs(2);
+    const std::vector<Message> held = stuck.pull();
+    ASSERT_EQ(sequences(held), (Numbers{1, 2}));
+    Client& idle = bench.worker();
+    wait_for_jobs(idle);
+    bench.run_for(milliseconds(50));
+
+    ASSERT_TRUE(release(stuck, held[1]));
+    const std::vector<Message> moved = idle.messages();
+    ASSERT_EQ(sequences(moved), Numbers{2});
+    EXPECT_EQ(moved[0].msg.attempt, 1);
+
+    EXPECT_FALSE(release(stuck, held[1])) << "the lease is another worker's by now";
+    bench.publish_jobs(2);
+    EXPECT_EQ(sequences(stuck.pull()), Numbers{3}) << "the release has made room for one";
+}
+
+TEST(SharedGroup, an_exclusive_group_counts_a_release_as_a_failure) {
+    QueueBench bench;
+    Client& owner = bench.worker(0, 0);
+    bench.publish_jobs(1);
+    ASSERT_TRUE(release(owner, owner.pull().at(0)));
+    EXPECT_EQ(owner.pull().at(0).msg.attempt, 2);
 }
 
 TEST(SharedGroup, needs_storage_format_5) {

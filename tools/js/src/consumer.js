@@ -20,6 +20,7 @@ export class Consumer {
   #yieldedAt = now();
   /** @type {Set<Received>} */
   #current = new Set(); // the messages that the handlers or the body of the loop are working on
+  #waitingCount = 0; // of the handlers or loops, those that have found no message
   #isReporting = false; // a rebalance callback is running
   #isClosing = false;
   #isEnded = false;
@@ -49,6 +50,7 @@ export class Consumer {
       onSettling: (message) => {
         if (!this.#hasHandler) this.#finish(message);
       },
+      waitingCount: () => this.#waitingCount,
       onFatal: (error) => this.#fail(error),
       onWaiting: (error) => client.warn(`${this.#description} cannot join and keeps trying: ${error}`),
     });
@@ -151,9 +153,14 @@ export class Consumer {
       const message = this.#isReporting ? null : this.#member.take();
       if (message) {
         this.#current.add(message);
+        this.#member.pull();
         return message;
       }
-      await this.#changed.wait();
+      this.#waitingCount += 1;
+      const changed = this.#changed.wait();
+      this.#member.pull();
+      await changed;
+      this.#waitingCount -= 1;
       this.#yieldedAt = now();
     }
     return null;

@@ -1,8 +1,10 @@
 // The messages that one subscription holds: their queue, their leases, and their ACKs and NACKs.
 import { isConnectionLoss } from "./errors.js";
-import { NackReason, ackFrame, nackFrame, progressFrame } from "./protocol.js";
+import { NackReason, ackFrame, nackFrame, progressFrame, releaseFrame } from "./protocol.js";
 import { backoffMs, now } from "./time.js";
 import { identityOf } from "./unconfirmed_acks.js";
+
+const QUEUE_WAIT_LEASE_PARTS = 3; // the broker's prefetch window aims at no longer a wait either
 
 /**
  * @typedef {object} Delivery
@@ -10,6 +12,7 @@ import { identityOf } from "./unconfirmed_acks.js";
  * @property {import("./protocol.js").MessageFrame} frame
  * @property {import("./unconfirmed_acks.js").Identity} identity taken on arrival, because the application may overwrite the value
  * @property {number} leasedAt
+ * @property {number} stagedAt when it was queued, or taken
  * @property {Promise<boolean> | null} settled
  */
 
@@ -29,6 +32,7 @@ export class Deliveries {
   /** @type {{ frame: import("./protocol.js").MessageFrame, dueAt: number }[]} */
   #abandoned = [];
   #settlingCount = 0; // ACKs and NACKs that await their outcome
+  prefetches = true; // false from a release until the application has finished a message quickly
 
   /**
    * @param {import("./connection.js").Connection} connection
@@ -61,7 +65,8 @@ export class Deliveries {
       original.leasedAt = now();
       return null;
     }
-    const delivery = { name, frame, identity: identityOf(frame), leasedAt: now(), settled: null };
+    const at = now();
+    const delivery = { name, frame, identity: identityOf(frame), leasedAt: at, stagedAt: at, settled: null };
     this.#unsettled.set(name, delivery);
     if (acknowledged.has(delivery)) return delivery;
     this.#queue.push(delivery);
@@ -73,7 +78,8 @@ export class Deliveries {
     const delivery = this.#queue.shift();
     if (!delivery) return null;
     this.#setBusy(delivery, true);
-    if (this.#terms.isRenewed) delivery.leasedAt = now();
+    delivery.stagedAt = now();
+    if (this.#terms.isRenewed) delivery.leasedAt = delivery.stagedAt;
     // If the process dies, the broker blames the marked messages and the lowest of each partition. One that has been here
     // before may be what kills it, so it is marked at once.
     if (delivery.frame.attempt > 1) this.#connection.send(progressFrame(delivery.frame));
@@ -88,9 +94,20 @@ export class Deliveries {
    */
   settle(delivery, nackReason, delayMs) {
     if (this.#unsettled.get(delivery.name) !== delivery) return (delivery.settled = Promise.resolve(false));
-    this.#unsettled.delete(delivery.name);
-    this.#setBusy(delivery, true);
-    return (delivery.settled = this.#sendSettlement(delivery, nackReason, delayMs));
+    this.prefetches ||= !this.#isLongAgo(delivery.stagedAt);
+    const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason, delayMs);
+    return (delivery.settled = this.#sendSettlement(delivery, frame, delayMs));
+  }
+
+  /**
+   * Gives prefetched jobs that this worker does not get to back to the others.
+   * @param {boolean} isPulling a waiting PULL would bring them back; the next renewal ends it
+   */
+  releaseOverdue(isPulling) {
+    if (this.#queue.length === 0 || !this.#isLongAgo(this.#queue[0].stagedAt)) return;
+    this.prefetches = false;
+    if (isPulling) return;
+    for (const delivery of this.#queue.splice(0)) delivery.settled = this.#sendSettlement(delivery, releaseFrame(delivery.frame));
   }
 
   // Waits for the responses to the ACKs and NACKs sent so far.
@@ -139,6 +156,9 @@ export class Deliveries {
     }
   }
 
+  /** @param {number} at */
+  #isLongAgo(at) { return now() - at >= this.#terms.leaseMs / QUEUE_WAIT_LEASE_PARTS; }
+
   /** @type {(delivery: Delivery, isBusy: boolean) => void} */
   #setBusy(delivery, isBusy) {
     if (this.#busy.has(delivery) === isBusy) return;
@@ -154,9 +174,10 @@ export class Deliveries {
     if (this.#terms.isRenewed) this.#abandoned.push({ frame, dueAt: now() + this.#terms.leaseMs });
   }
 
-  /** @type {(delivery: Delivery, nackReason: number | null, delayMs?: number) => Promise<boolean>} */
-  async #sendSettlement(delivery, nackReason, delayMs) {
-    const frame = nackReason === null ? ackFrame(delivery.frame) : nackFrame(delivery.frame, nackReason, delayMs);
+  /** @type {(delivery: Delivery, frame: Uint8Array, delayMs?: number) => Promise<boolean>} */
+  async #sendSettlement(delivery, frame, delayMs = undefined) {
+    this.#unsettled.delete(delivery.name);
+    this.#setBusy(delivery, true);
     this.#settlingCount += 1;
     let error = await this.#connection.call(frame);
     for (let failures = 1; error?.isRetryable; ++failures) {

@@ -17,6 +17,7 @@ const VERSION_RETRIES = 16; // a load balancer may choose an old node many times
  * @typedef {object} MemberEvents
  * @property {() => void} onChange the member has joined, its partitions have changed, or a message has arrived
  * @property {(message: Message) => void} onSettling the application has called ack or nack
+ * @property {() => number} waitingCount how many handlers or loops wait for a message
  * @property {(error: Error) => void} onWaiting a SUB was refused and will be repeated
  * @property {(error: import("./errors.js").MortarError) => void} onFatal
  */
@@ -96,7 +97,6 @@ export class GroupMember {
     let delivery;
     // A copy was queued if it arrived on a new connection while the application still had the original.
     while ((delivery = deliveries.take()) && this.#unconfirmedAcks.has(delivery)) this.#settle(deliveries, delivery, null);
-    subscription.pull();
     if (!delivery) return null;
     const taken = delivery;
     const groupId = this.#groupId;
@@ -113,6 +113,8 @@ export class GroupMember {
     });
     return message;
   }
+
+  pull() { this.#subscription?.pull(); }
 
   failAllInHand() { this.#subscription?.deliveries.failAllInHand(); }
 
@@ -184,7 +186,8 @@ export class GroupMember {
       if (terms && this.#settings.isShared && !(terms.traits & Trait.SHARED)) return resolve(lacksWorkQueues("a shared group"));
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait,
+          this.#events.waitingCount);
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;

@@ -160,6 +160,7 @@ export function consumerSettings({ warn }, options) {
     handler, concurrency, warn,
     isShared: strictFlag("shared", shared),
     adapts: shared && options.credit === undefined && concurrency === 1,
+    releasesOverdue: options.credit === undefined,
     onError: guarded(onError ?? ((error) => console.error(error))),
     reportsChanges: Boolean(onAssigned || onRevoked),
     onAssigned: guarded(onAssigned),

@@ -35,6 +35,7 @@ const SUB_FLAG_TRAITS = 8;
 export const Trait = { SHARED: 1, DELAYS: 2 };
 const ACK_FLAG_PROGRESS = 1;
 const NACK_FLAG_DELAY = 1;
+const NACK_FLAG_RELEASE = 2;
 const WORK_QUEUES_FORMAT = 5;
 
 /** @typedef {{ id: number, memberId: Uint8Array, membershipEpoch: number, assignmentEpoch: number }} Member */
@@ -195,6 +196,8 @@ export const progressFrame = (message) => messageRequest(Op.ACK, 2, message).u16
 /** @type {(message: MessageFrame, reason: number, delayMs?: number) => Uint8Array} */
 export const nackFrame = (message, reason, delayMs) => (delayMs === undefined ? messageRequest(Op.NACK, 3, message).u8(reason).u16(0)
   : messageRequest(Op.NACK, 7, message).u8(reason).u16(NACK_FLAG_DELAY).u32(delayMs)).frame;
+/** @param {MessageFrame} message */
+export const releaseFrame = (message) => messageRequest(Op.NACK, 3, message).u8(NackReason.requeue).u16(NACK_FLAG_RELEASE).frame;
 
 // `head` is the bytes that a CONTROL_ACK repeats.
 /** @param {FieldReader} reader */

@@ -22,6 +22,8 @@ export class Subscription {
   #member;
   #terms;
   #credit;
+  #releasesOverdue;
+  #waitingCount;
   #assignment;
   #onFatal;
   #onWaiting;
@@ -45,12 +47,15 @@ export class Subscription {
    * @param {import("./assignment.js").Assignment} assignment
    * @param {(error: import("./errors.js").MortarError) => void} onFatal
    * @param {(error: Error) => void} onWaiting
+   * @param {() => number} waitingCount how many handlers or loops wait for a message
    */
-  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting) {
+  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, waitingCount) {
     this.allowsDelays = (traits & Trait.DELAYS) !== 0;
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
+    this.#releasesOverdue = settings.releasesOverdue && (traits & Trait.SHARED) !== 0;
+    this.#waitingCount = waitingCount;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#onWaiting = onWaiting;
@@ -111,16 +116,18 @@ export class Subscription {
     this.finishRevokes();
   }
 
-  // Asks for messages when the queue is empty or half of the credit is free.
+  // Asks for messages when the queue is empty or half of the credit is free. After a release, it asks only for those who wait.
   pull() {
-    const { queuedCount, unsettledCount, settlingCount } = this.deliveries;
+    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null);
+    const { queuedCount, unsettledCount, settlingCount, prefetches } = this.deliveries;
+    const wantedCount = prefetches ? Infinity : this.#waitingCount() - queuedCount;
     const isHalfFree = unsettledCount <= this.#credit / 2;
     const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;
     // The response to a PULL comes only after every earlier ACK is committed. One that has brought all its messages is over.
     const isPulling = this.#latestPull && !(receivedBefore >= this.#latestPull.completeAt && isHalfFree);
-    if (isFull || isPulling || this.#isDraining) return;
-    const maxCount = settlingCount > 0 ? this.#credit - unsettledCount : 0;
+    if (isFull || isPulling || wantedCount <= 0 || this.#isDraining) return;
+    const maxCount = settlingCount > 0 || !prefetches ? Math.min(this.#credit - unsettledCount, wantedCount) : 0;
     const pull = (this.#latestPull = { completeAt: maxCount ? receivedBefore + maxCount : Infinity });
     this.#connection.send(pullFrame(this.#member, maxCount, PULL_BYTES_MAX, PULL_WAIT_MS), async (error) => {
       if (pull !== this.#latestPull) return; // the response to the latest one decides

@@ -80,6 +80,7 @@ class Consumption {
         options.group = group_;
         options.start_policy = start_policy;
         options.shared = arguments_.is_shared;
+        options.releases_overdue = !arguments_.no_ack;
         options.rebalance_timeout = arguments_.rebalance_timeout;
         if (arguments_.no_ack) {
             // No ACK will come that a rebalance could wait for.

@@ -291,15 +291,16 @@ class Driver {
     }
 
     void consume(const Json& command) {
-        mortarmq::Consumer consumer =
-            client_->subscribe({.topic = command["topic"],
-                                .group = command["group"],
-                                .on_settle_refused =
-                                    [](std::uint16_t, std::uint64_t, const mortarmq::Error& error) {
-                                        emit({{"event", "refused"}, {"error", describe(error)}});
-                                    },
-                                .shared = command.value("shared", false),
-                                .concurrency = command.value("concurrency", std::uint16_t{1})});
+        mortarmq::Consumer consumer = client_->subscribe(
+            {.topic = command["topic"],
+             .group = command["group"],
+             .credit_count = command.value("credit", mortarmq::ConsumerOptions().credit_count),
+             .on_settle_refused =
+                 [](std::uint16_t, std::uint64_t, const mortarmq::Error& error) {
+                     emit({{"event", "refused"}, {"error", describe(error)}});
+                 },
+             .shared = command.value("shared", false),
+             .concurrency = command.value("concurrency", std::uint16_t{1})});
         if (command["style"] == "loop") {
             threads_.emplace_back([this, own = std::move(consumer)]() mutable {
                 Json error;

@@ -84,6 +84,10 @@ def retry_delay(value, message):
     return int(value.split()[1]) / 1000 if value.startswith("later ") and message.attempt == 1 else None
 
 
+def prefetch_of(credit: int | None) -> dict[str, int]:
+    return {} if credit is None else {"prefetch": credit - 1}
+
+
 def work_seconds(value):
     return int(value.split()[1]) / 1000 if value.startswith("work ") else 0
 
@@ -206,8 +210,9 @@ class BlockingDriver(Administration):
         for future in [client.publish_async(topic, "crowd") for client in self.others]:
             future.result()
 
-    def consume(self, topic, group, style, **options):
-        threading.Thread(target=self.work, args=(self.client.consume(topic, group, **options), style), daemon=True).start()
+    def consume(self, topic, group, style, credit=None, **options):
+        consumer = self.client.consume(topic, group, **options, **prefetch_of(credit))
+        threading.Thread(target=self.work, args=(consumer, style), daemon=True).start()
 
     def handle(self, consumer, message):
         if (value := announce(message)) == "hold":
@@ -293,8 +298,8 @@ class AsyncDriver(Administration):
         self.others = self.others or [mortarmq.AsyncClient(**self.options) for _ in range(count)]
         await asyncio.gather(*(client.publish(topic, "crowd") for client in self.others))
 
-    async def consume(self, topic, group, style, **options):
-        self.tasks.append(asyncio.create_task(self.work(self.client.consume(topic, group, **options), style)))
+    async def consume(self, topic, group, style, credit=None, **options):
+        self.tasks.append(asyncio.create_task(self.work(self.client.consume(topic, group, **options, **prefetch_of(credit)), style)))
 
     async def handle(self, consumer, message):
         value = announce(message)

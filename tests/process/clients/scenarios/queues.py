@@ -2,8 +2,9 @@
 
 import time
 
+from driver import Driver
 from publishing import failure
-from world import numbers, scenario, wait_until
+from world import World, numbers, scenario, wait_until
 
 HOUR_MS = 3_600_000
 
@@ -29,6 +30,70 @@ def stuck_worker_holds_up_only_its_own_messages(world, style):
     stuck.call("release")
     world.expect_group(acknowledged=101)
     assert sorted(stuck.received() + other.received()) == sorted(["hold", *numbers(100)])
+
+
+def start_with_short_lease(world: World, partitions: int = 1) -> None:
+    """A single failure makes a dead letter."""
+    world.start(partitions=partitions)
+    world.client().call("configure_group", topic="t", group="g", settings={"mode": "shared", "lease.ms": "3000", "max.attempts": "1"})
+
+
+def first_attempts(*workers: Driver) -> list[str]:
+    events = [event for each in workers for event in each.events("message")]
+    assert {event["attempt"] for event in events} == {1}, events
+    return sorted(event["value"] for event in events)
+
+
+@scenario(handler=("handler", 1), loop=("loop", 1), concurrent=("handler", 3))
+def prefetched_jobs_leave_a_stuck_worker(world: World, variant: tuple[str, int]) -> None:
+    style, concurrency = variant
+    start_with_short_lease(world, partitions=4)
+    stuck = worker(world, style=style, concurrency=concurrency)
+    world.fill(*(holds := ["hold"] * concurrency))
+    stuck.expect("message", concurrency)
+    world.fill(*numbers(10))
+    other = worker(world, style=style)
+    world.expect_group(acknowledged=10, in_flight=concurrency)
+    assert stuck.received() == holds
+    other.call("close")
+    world.fill("afterwards")
+    stuck.call("release")
+    world.expect_group(acknowledged=concurrency + 11, dead_letters=0)
+    assert first_attempts(stuck, other) == sorted([*holds, *numbers(10), "afterwards"])
+
+
+@scenario()
+def lone_worker_takes_released_jobs_back_and_prefetches_again(world: World) -> None:
+    start_with_short_lease(world)
+    world.fill(*(values := ["hold", "hold", *numbers(8)]))
+    lone = worker(world, concurrency=2)
+    lone.expect("message", 2)
+    world.expect_group(in_flight=2)
+    lone.call("release")
+    world.expect_group(acknowledged=10, dead_letters=0)
+    assert first_attempts(lone) == sorted(values)
+    wait_until(lambda: world.fill(*["work 200"] * 4) or world.group()["in_flight"] > 2, "the worker prefetches again")
+
+
+@scenario()
+def worker_that_chose_its_credit_keeps_its_jobs(world: World) -> None:
+    start_with_short_lease(world)
+    world.fill("hold", "prefetched")
+    worker(world, credit=2).expect_value("hold")
+    world.expect_group(in_flight=2)
+    other = worker(world)
+    world.fill("work 2500")
+    world.expect_group(acknowledged=1, in_flight=2)
+    assert other.received() == ["work 2500"]
+
+
+@scenario()
+def member_of_an_exclusive_group_keeps_its_messages(world: World) -> None:
+    world.start(delivery_lease_ms=3000, delivery_max_attempts=1)
+    world.fill("work 2500", "prefetched")
+    member = world.consumer()
+    world.expect_group(acknowledged=2)
+    assert first_attempts(member) == ["prefetched", "work 2500"]
 
 
 @scenario()

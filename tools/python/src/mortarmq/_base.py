@@ -282,11 +282,12 @@ def group_options(topic: str, group: str, start: str, prefetch: int | None, reba
         raise ValueError("concurrency needs shared=True, because an exclusive group handles each partition in order")
     # The broker would need many jobs to learn how many of them run at once.
     adapts = check_flag("shared", shared) and prefetch is None and concurrency == 1
+    releases_overdue = prefetch is None
     if prefetch is None:
         prefetch = _PREFETCH_DEFAULT if concurrency == 1 else concurrency
     return GroupOptions(check_name("topic", topic), check_name("group", group), check_choice("start", start, START_POLICIES),
                         check_count("prefetch", prefetch, 0, 0xFFFF), check_seconds("rebalance_timeout", rebalance_timeout),
-                        is_shared=shared, adapts=adapts, concurrency=concurrency)
+                        is_shared=shared, adapts=adapts, concurrency=concurrency, releases_overdue=releases_overdue)
 
 
 class MemberHandle:

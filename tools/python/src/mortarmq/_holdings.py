@@ -7,10 +7,11 @@ from ._takers import Taker, is_alive
 
 
 class Delivery:
-    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "taker")
+    __slots__ = ("group_id", "is_in_hand", "latest_id", "message", "staged_at", "taker")
 
-    def __init__(self, message: Message, group_id: int) -> None:
+    def __init__(self, message: Message, group_id: int, now: float) -> None:
         self.message, self.group_id = message, group_id
+        self.staged_at = now  # when it was queued, or handed out
         self.latest_id = message.delivery_id  # changes if the broker sends the message again while it is held
         self.is_in_hand = False
         self.taker: Taker = None
@@ -27,18 +28,18 @@ class Holdings:
         # What each taker received last and has not settled: its handler is running. This outlives the connection.
         self._running: dict[Taker, Delivery] = {}
 
-    def add(self, message: Message, group_id: int) -> None:
+    def add(self, message: Message, group_id: int, now: float) -> None:
         if delivery := self.held.get((message.partition, message.sequence)):
             delivery.latest_id = message.delivery_id  # a stall let its lease expire; it keeps its place
             return
-        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id)
+        delivery = self.held[message.partition, message.sequence] = Delivery(message, group_id, now)
         self.queue.append(delivery)
         self.queued_bytes += len(message.value)
 
-    def hand_out(self, taker: Taker) -> Delivery:
+    def hand_out(self, taker: Taker, now: float) -> Delivery:
         delivery = self.queue.popleft()
         self.queued_bytes -= len(delivery.message.value)
-        delivery.is_in_hand, delivery.taker = True, taker
+        delivery.is_in_hand, delivery.taker, delivery.staged_at = True, taker, now
         self._running[taker] = delivery
         return delivery
 

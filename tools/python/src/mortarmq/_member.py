@@ -48,6 +48,7 @@ class Member:
         self._group = Membership(loop, cluster, options, self._on_trouble)
         self.settler = self._group.settler
         self._receivers: deque[Receiver] = deque()
+        self._is_idle = False  # the latest receive has found nothing
         self._joining: list[tuple[float, Promise]] = []
         self._closes: list[CloseRequest] = []
         self._close_promises: list[Promise] = []
@@ -63,6 +64,7 @@ class Member:
             receiver.promise.set_exception(self._end_error())
         else:
             self._receivers.append(receiver)
+            self._is_idle = True
 
     def withdraw(self, receiver: Receiver) -> None:
         """The caller was interrupted or cancelled, and does not take its message."""
@@ -85,6 +87,7 @@ class Member:
     def settle(self, settlement: Settlement, only_if_held: bool = False) -> None:
         delivery = self._group.holdings.remove(settlement.message)
         if delivery:
+            self._group.on_finished(delivery)
             # The application may have passed a copy with another value.
             settlement.message, settlement.delivery_id = delivery.message, delivery.latest_id
         else:
@@ -132,6 +135,7 @@ class Member:
         is_wanted = not self.end and (not self._options.is_on_demand or bool(self._receivers))
         group.link.tick(is_wanted)
         served = self._hand_out()
+        group.release_overdue(self._is_idle)
         if is_wanted:
             group.join()
             group.pull(len(self._receivers), self._pull_wait())
@@ -152,7 +156,8 @@ class Member:
             return [(self._receivers.popleft(), change)]
         while self._receivers and self._group.holdings.queue and self._group.assignment.is_reported:
             receiver = self._receivers.popleft()
-            receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker)
+            receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker, self._loop.now)
+            self._is_idle = False
             if not self._options.is_on_demand:
                 self._group.mark_in_progress(delivery)
             served.append((receiver, delivery.message))

@@ -41,6 +41,7 @@ _KEEPALIVE_SECONDS = 3.0
 _SETTLING_MAX = 4096  # so that the broker keeps reading heartbeats
 _REVOKE_GRACE_SECONDS = 3.0  # with a 0.1.0 broker
 _REVOKE_MARGIN_SECONDS = 10.0  # a REVOKE is confirmed this long before the broker stops waiting
+_QUEUE_WAIT_LEASE_PARTS = 3  # the broker's prefetch window aims at no longer a wait either
 _VERSION_RETRIES = 16  # a load balancer may choose an old node many times in a row
 
 
@@ -56,6 +57,7 @@ class GroupOptions(NamedTuple):
     is_shared: bool = False
     adapts: bool = False  # the broker decides how many messages it holds, within `prefetch`
     concurrency: int = 1
+    releases_overdue: bool = False  # in a shared group, prefetched messages go back once one has waited too long
 
 
 class Membership:
@@ -70,6 +72,7 @@ class Membership:
         self.has_reached_leader = self._has_joined = self._is_upgrading = False
         self.joined_at = self.pulled_at = -math.inf  # pulled_at: when the latest PULL ended
         self.is_leaving = self._is_joining = self._is_pull_empty = False
+        self._prefetches = True  # False from a release until the application has finished a message quickly
         self._pending_pulls = 0
         self._outstanding_messages = 0  # which the latest PULL may still bring
         self._revoked: dict[int, tuple[Notice, float]] = {}
@@ -92,7 +95,7 @@ class Membership:
         if self._pending_pulls and (self._outstanding_messages or not self.settler.pending):
             return
         # A 0.1.0 broker would let the leases of prefetched messages expire.
-        target = max(wanted, self._options.prefetch if self.subscription.lease else 0)
+        target = max(wanted, self._options.prefetch if self.subscription.lease and self._prefetches else 0)
         queued = len(self.holdings.queue)
         if target and queued <= (target - 1) // 2 and self.holdings.queued_bytes < _PREFETCH_BYTES and self._loop.is_due(self._retry_at):
             self._pending_pulls += 1
@@ -116,6 +119,24 @@ class Membership:
             self._send(encode_heartbeat(self.subscription))
             self._loop.tick_again()
 
+    def release_overdue(self, is_idle: bool) -> None:
+        """Gives prefetched jobs that this worker does not get to back to the others. `is_idle`: the latest receive found nothing."""
+        queue = self.holdings.queue
+        if not (queue and self._options.releases_overdue and self.subscription and self.subscription.is_shared):
+            return
+        if not self._loop.is_due(self._wait_end(queue[0])):
+            return
+        if is_idle and len(self.holdings.held) == len(queue):
+            return  # no job is in the way, and an application that polls rarely and without waiting would never find a message
+        self._prefetches = False
+        if self._pending_pulls:  # it would bring them back; the next renewal ends it
+            return
+        while queue:
+            self._settle_queued(queue[0], "release")
+
+    def on_finished(self, delivery: Delivery) -> None:
+        self._prefetches = self._prefetches or self._loop.now < self._wait_end(delivery)
+
     def mark_in_progress(self, delivery: Delivery) -> None:
         """Renews this lease alone, and makes the message count as failed if the process dies."""
         self._send(encode_settlement(delivery.message, delivery.latest_id, "progress"))
@@ -132,10 +153,7 @@ class Membership:
         lost_acks.add(ended.message)
         copy = self.holdings.held.get((ended.message.partition, ended.message.sequence))
         if copy and not copy.is_in_hand and lost_acks.take(copy.message):
-            self.holdings.remove_queued(copy)
-            settlement = Settlement(copy.message, "ack")
-            settlement.delivery_id = copy.latest_id
-            self.settler.start(settlement)
+            self._settle_queued(copy, "ack")
 
     def leave(self, error: MortarError) -> None:
         """Ends the subscription without a failure for any message, and then the connection."""
@@ -157,7 +175,7 @@ class Membership:
             if self.settler.lost_acks.take(message):
                 self.settler.start(Settlement(message, "ack"))
             else:
-                self.holdings.add(message, self.settler.lost_acks.group_id)
+                self.holdings.add(message, self.settler.lost_acks.group_id, self._loop.now)
             return
         notice = decode_notice(payload)
         self.settler.lost_acks.set_group(notice.group_id)
@@ -189,6 +207,16 @@ class Membership:
         self.assignment.revoke_all()
         self.holdings.clear()
         self.settler.on_down()
+
+    def _wait_end(self, delivery: Delivery) -> float:
+        lease = self.subscription and self.subscription.lease
+        return delivery.staged_at + (lease or math.inf) / _QUEUE_WAIT_LEASE_PARTS
+
+    def _settle_queued(self, delivery: Delivery, verdict: str) -> None:
+        self.holdings.remove_queued(delivery)
+        settlement = Settlement(delivery.message, verdict)
+        settlement.delivery_id = delivery.latest_id
+        self.settler.start(settlement)
 
     def _send(self, frame: bytes) -> None:
         self._sent_at = self._loop.now

@@ -9,7 +9,7 @@ from ._wire import encode_settlement
 
 
 class Settlement:
-    """`verdict` is "ack" or the reason of a NACK. The promise gets True if the broker confirms it, and False if it may not count."""
+    """`verdict` is "ack", "release" or a NACK's reason. The promise gets True if the broker confirms it, and False if it may not count."""
 
     def __init__(self, message: Message, verdict: str, deadline: float | None = None, promise: Promise | None = None,
                  delay_ms: int | None = None) -> None:

@@ -30,7 +30,7 @@ _SUB_RENEW = _ACK_PROGRESS = _NOTICE_REVOKE = _PUB_REPLAY = 1
 _PUB_PROPERTIES, _SUB_PROPERTIES, _MSG_PROPERTIES = 2, 2, 4
 _SUB_SHARED, _SUB_TRAITS = 4, 8
 _TRAIT_SHARED, _TRAIT_DELAYS = 1, 2
-_NACK_DELAY = 1
+_NACK_DELAY, _NACK_RELEASE = 1, 2
 WORK_QUEUES_FORMAT = 5
 # The widest window that every message fits in. Each PULL limits what is prefetched.
 _CREDIT_COUNT, _CREDIT_BYTES = 0xFFFF, 32 << 20
@@ -152,7 +152,7 @@ def encode_heartbeat(subscription: Subscription, is_leaving: bool = False) -> by
 
 
 def encode_settlement(message: Message, delivery_id: int, verdict: str, delay_ms: int | None = None) -> bytes:
-    """`verdict` is "ack", "progress" or the reason of a NACK."""
+    """`verdict` is "ack", "progress", "release" or the reason of a NACK."""
     topic_id = message.topic_id
     if topic_id > _LONG_ID:
         delivery = struct.pack(">HHIHQQQ", message.subscription_id, _LONG_ID, topic_id, message.partition, message.sequence, delivery_id,
@@ -162,6 +162,8 @@ def encode_settlement(message: Message, delivery_id: int, verdict: str, delay_ms
                                message.ownership_epoch)
     if delay_ms is not None:
         return encode_frame(NACK, delivery + struct.pack(">BHI", NACK_REASONS[verdict], _NACK_DELAY, delay_ms))
+    if verdict == "release":
+        return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS["requeue"], _NACK_RELEASE))
     if verdict in NACK_REASONS:
         return encode_frame(NACK, delivery + struct.pack(">BH", NACK_REASONS[verdict], 0))
     return encode_frame(ACK, delivery + struct.pack(">H", _ACK_PROGRESS if verdict == "progress" else 0))

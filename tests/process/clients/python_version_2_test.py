@@ -198,6 +198,25 @@ class Queues(BrokerTest):
         with self.client.consume("t", "g", shared=True, prefetch=0) as busy, self.client.consume("t", "g", shared=True, prefetch=0) as other:
             self.assertEqual(texts(consumer.receive(60) for consumer in (busy, other, other, other)), list("abcd"))
 
+    def test_jobs_leave_a_worker_that_is_stuck_after_an_empty_receive(self) -> None:
+        self.client.configure_group("t", "batches", {"mode": "shared", "lease.ms": "3000"})
+        self.fill("running")
+        with self.client.consume("t", "batches") as stuck:
+            self.assertEqual((stuck.receive(60).text, stuck.receive(0)), ("running", None))
+            self.fill("prefetched")
+            with self.client.consume("t", "batches") as other:
+                self.assertEqual(other.receive(60).text, "prefetched")
+
+    def test_a_worker_without_a_job_keeps_one_for_its_next_poll(self) -> None:
+        self.client.configure_group("t", "polled", {"mode": "shared", "lease.ms": "3000"})
+        with self.client.consume("t", "polled") as poller:
+            self.assertIsNone(poller.receive(0))
+            self.fill("a")
+            wait_until(lambda: self.broker.get("/stats?group=polled")["groups"][0]["in_flight"], "it has the job")
+            with self.client.consume("t", "polled") as other:
+                self.assertIsNone(other.receive(2.5))
+            self.assertEqual(poller.receive(0).text, "a")
+
     def test_an_exit_in_any_handler_ends_run_and_the_consumer(self):
         def handle(_message):
             together.wait(60)

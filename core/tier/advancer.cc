@@ -4,6 +4,7 @@
 
 #include "core/backup/backup_source.h"
 #include "core/meta/tier_policy.h"
+#include "core/produce/publish.h"
 #include "core/tier/index_reading.h"
 
 namespace mortar {
@@ -105,10 +106,15 @@ Result<void> Advancer::visit(Fiber& fiber, PartitionKey key, const TierPolicy& p
         MORTAR_TRY(take_new(fiber, index, plan.step));
         // Where no replica can be read, the objects take the place of the log, so that giving it up loses less.
         const Partition* log = parts_.partitions.find(key);
-        const Sequence wanted =
-            log != nullptr && log->is_lost(parts_.has_peers)
-                ? state.uploaded_through
-                : std::min(uploader_.excess_through(key), state.uploaded_through);
+        const bool is_lost = log != nullptr && log->is_lost(parts_.has_peers);
+        const Sequence excess =
+            is_lost ? state.uploaded_through
+                    : std::min(uploader_.excess_through(key), state.uploaded_through);
+        const Sequence wanted = std::min(excess, confirmer_.confirmed_through(key));
+        if (excess > std::max(wanted, log_start_after) &&
+            ownership_.cover().covered_through(key) < state.index_last &&
+            (is_lost || parts_.publisher.admission().is_disk_full()))
+            ownership_.cover().hurry();
         if (policy.is_enabled && wanted > log_start_after && ownership_.may_upload() &&
             wanted <= parts_.backups.released_through(key))
             state.local_after = wanted;
@@ -269,6 +275,7 @@ std::optional<TierStep> Advancer::current_step(const Plan& plan) const {
          step.index_trimmed > parts_.backups.released_through(index)))
         return std::nullopt;
     if (!policy.is_enabled || !ownership_.may_upload() ||
+        step.state.local_after > confirmer_.confirmed_through(key) ||
         step.state.local_after > parts_.backups.released_through(key))
         step.state.local_after = plan.before.local_after;
     return step;

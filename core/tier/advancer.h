@@ -4,11 +4,12 @@
 //            It needs no request to the store, so objects also expire while that is down.
 // Suspends:  run.
 // Invariant: the local start passes only records that committed index records cover without a gap, only while the leader has the
-//            right store, and never what a running backup has yet to copy.
+//            right store, only as far as the ObjectConfirmer allows, and never what a running backup has yet to copy.
 #pragma once
 
 #include <map>
 
+#include "core/tier/object_confirmer.h"
 #include "core/tier/object_deleter.h"
 #include "core/tier/uploader.h"
 
@@ -16,9 +17,13 @@ namespace mortar {
 
 class Advancer {
   public:
-    Advancer(TierParts& parts, const ObjectOwnership& ownership, Uploader& uploader,
-             const ObjectDeleter& deleter)
-        : parts_(parts), ownership_(ownership), uploader_(uploader), deleter_(deleter) {}
+    Advancer(TierParts& parts, ObjectOwnership& ownership, Uploader& uploader,
+             const ObjectConfirmer& confirmer, const ObjectDeleter& deleter)
+        : parts_(parts),
+          ownership_(ownership),
+          uploader_(uploader),
+          confirmer_(confirmer),
+          deleter_(deleter) {}
 
     // Until the term ends.
     void run(Fiber& fiber);
@@ -49,8 +54,9 @@ class Advancer {
     Duration mark_spacing() const;
 
     TierParts& parts_;
-    const ObjectOwnership& ownership_;
+    ObjectOwnership& ownership_;
     Uploader& uploader_;
+    const ObjectConfirmer& confirmer_;
     const ObjectDeleter& deleter_;
     std::vector<Plan> plans_;
     std::vector<TopicId> marked_;

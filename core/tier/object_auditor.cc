@@ -4,47 +4,9 @@
 #include <set>
 #include <utility>
 
-#include "core/tier/backoff.h"
+#include "core/tier/object_lookup.h"
 
 namespace mortar {
-namespace {
-
-// Answers whether names are in the store, with one request for many if they ascend.
-class ListingCursor {
-  public:
-    explicit ListingCursor(TierParts& parts) : parts_(parts) {}
-
-    Result<bool> contains(Fiber& fiber, const std::string& name) {
-        constexpr std::size_t PAGE_COUNT = 1000;
-        if (!is_on_page(name)) {
-            const std::string directory = name.substr(0, name.rfind('/') + 1);
-            const std::string after = name.substr(0, name.size() - 1);
-            page_ = MORTAR_TRY(parts_.store().list(fiber, directory, after, PAGE_COUNT,
-                                                   parts_.node.request_deadline()));
-        }
-        return is_on_page(name);
-    }
-
-  private:
-    bool is_on_page(const std::string& name) const {
-        return std::ranges::binary_search(page_.objects, name, {}, &ListedObject::name);
-    }
-
-    TierParts& parts_;
-    ObjectPage page_;
-};
-
-// A long audit does not begin again for one request that fails.
-template <typename Request>
-Result<bool> ask_until_answered(Fiber& fiber, TierParts& parts, const Request& request) {
-    for (StoreBackoff backoff;;) {
-        Result<bool> answer = request();
-        if (!answer.is(ErrorCode::STORE_UNAVAILABLE)) return answer;
-        MORTAR_TRY(parts.pause(fiber, backoff.next(parts.options(), parts.rng)));
-    }
-}
-
-}  // namespace
 
 void ObjectAuditor::run(Fiber& fiber) {
     const TierOptions& options = parts_.options();
@@ -63,6 +25,7 @@ void ObjectAuditor::run(Fiber& fiber) {
         if (!found.ok()) continue;
         missing = std::move(*found);
         report(missing);
+        if (missing) confirmer_.doubt(missing->key);
         if (!missing) pause = options.sweep_interval;
     }
 }
@@ -111,10 +74,7 @@ Result<std::optional<ObjectAuditor::Object>> ObjectAuditor::find_missing(Fiber& 
 }
 
 Result<bool> ObjectAuditor::is_missing(Fiber& fiber, const Object& object) {
-    const Result<ByteVector> read = parts_.store().get(fiber, object.record.name, ObjectRange{0, 1},
-                                                       parts_.node.request_deadline());
-    if (read.ok() || read.is(ErrorCode::OBJECT_CORRUPT)) return false;
-    if (!read.is(ErrorCode::OBJECT_MISSING)) return read.error();
+    if (MORTAR_TRY(has_object(fiber, parts_, object.record.name))) return false;
     const PartitionTier* state = find_state(object.key);
     return state != nullptr && object.record.place > state->index_expired;
 }

@@ -1,7 +1,8 @@
 // ObjectAuditor looks for an object that an index names and the store lacks, for one term of a leader. So an operator hears of
 // an outdated or incomplete copy of the store, or of a rule that expires objects, before a reader needs them.
 // Shape:    it compares listings with the index logs when the term begins, and then as often as objects are swept. It stops at
-//           the first missing object, and begins again once that is back or has expired. It changes nothing.
+//           the first missing object, and begins again once that is back or has expired. It tells the ObjectConfirmer, which
+//           uploads the object again if its records are still on the disks.
 // Suspends: run.
 #pragma once
 
@@ -9,14 +10,14 @@
 #include <string>
 
 #include "core/tier/index_reading.h"
-#include "core/tier/ownership.h"
+#include "core/tier/object_confirmer.h"
 
 namespace mortar {
 
 class ObjectAuditor {
   public:
-    ObjectAuditor(TierParts& parts, const ObjectOwnership& ownership)
-        : parts_(parts), ownership_(ownership) {}
+    ObjectAuditor(TierParts& parts, const ObjectOwnership& ownership, ObjectConfirmer& confirmer)
+        : parts_(parts), ownership_(ownership), confirmer_(confirmer) {}
 
     // Until the term ends.
     void run(Fiber& fiber);
@@ -37,6 +38,7 @@ class ObjectAuditor {
 
     TierParts& parts_;
     const ObjectOwnership& ownership_;
+    ObjectConfirmer& confirmer_;
 };
 
 }  // namespace mortar

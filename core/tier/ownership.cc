@@ -12,9 +12,6 @@ namespace {
 // In ownership intervals. A running copy answers a claim within one, and the time of its requests.
 constexpr std::int64_t UNANSWERED_INTERVALS = 3;
 constexpr std::int64_t CONFIRMED_INTERVALS = 2;
-// A copy that is older than a claim is recognized even while the original is down, so a claim follows each upload within
-// this part of an interval.
-constexpr std::int64_t RENEWAL_PART = 6;
 // A directory has one claim for each running cluster, and a few that are about to go.
 constexpr std::size_t LISTED_CLAIM_COUNT_MAX = 1000;
 
@@ -37,7 +34,7 @@ void ObjectOwnership::run(Fiber& fiber) {
     while (true) {
         Duration pause = parts_.options().interval;
         if (parts_.env.objects != nullptr && parts_.uses_store() &&
-            (parts_.env.clock.now() >= check_at || is_renewal_due())) {
+            (cover_.is_claim_due() || parts_.env.clock.now() >= check_at)) {
             const Result<void> checked = check(fiber);
             if (checked.is(ErrorCode::CANCELLED)) return;
             obstacle_ = checked.ok() ? "" : checked.error().to_string();
@@ -51,12 +48,6 @@ void ObjectOwnership::run(Fiber& fiber) {
         }
         if (!parts_.pause(fiber, pause).ok()) return;
     }
-}
-
-bool ObjectOwnership::is_renewal_due() const {
-    return parts_.stats.uploaded_count > renewed_after_count_ &&
-           parts_.env.clock.now() - renewed_at_ >=
-               parts_.options().ownership_interval / RENEWAL_PART;
 }
 
 bool ObjectOwnership::may_upload() const {
@@ -108,15 +99,28 @@ Result<void> ObjectOwnership::check_locked(Fiber& fiber) {
     } else {
         alone_since_ = NEVER;
     }
+    MORTAR_TRY(check_latest(fiber, listing));
     const bool is_new_contest = !listing.rivals.empty() && !known().is_contested;
     // After a renewal that failed half way, a copy may not have been answered.
-    if (listing.lacks_current || is_new_contest || is_renewal_due() ||
+    if (listing.lacks_current || is_new_contest || cover_.is_claim_due() ||
         *current_ != known().claims.back())
         MORTAR_TRY(renew(fiber, listing));
     if (listing.rivals.empty()) alone_since_ = std::min(alone_since_, parts_.env.clock.now());
     // Leftovers are harmless, and the next check finds them again.
     const Result<void> removed = remove_all(fiber, listing.outdated);
     return removed.is(ErrorCode::CANCELLED) ? removed : Result<void>();
+}
+
+// A copy of the cluster removes the claims that it knows, and must be answered whatever it has deleted.
+Result<void> ObjectOwnership::check_latest(Fiber& fiber, const Listing& listing) {
+    if (!listing.has_latest) cover_.revoke();
+    if (!listing.rivals.empty() || (listing.has_latest && outdated_.finding().empty())) {
+        outdated_.reset();
+        return {};
+    }
+    Result<void> checked = outdated_.run(fiber, directories(false));
+    if (!outdated_.finding().empty()) current_.reset();
+    return checked;
 }
 
 // A cluster without objects takes whichever store its leader has.
@@ -181,6 +185,8 @@ Result<void> ObjectOwnership::follow_cluster_id(Fiber& fiber) {
 Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
     Fiber& fiber, const std::vector<ObjectOwner>& directories) {
     Listing listing;
+    std::optional<StoreClaim> latest = current_;
+    if (!latest && !known().claims.empty()) latest = known().claims.back();
     for (const ObjectOwner& directory : directories) {
         ObjectPage page =
             MORTAR_TRY(parts_.store().list(fiber, claim_directory(directory), "",
@@ -198,6 +204,7 @@ Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
             const std::optional<StoreClaim> claim = parse_claim(directory, object.name);
             if (!claim) continue;
             listing.highest_number = std::max(listing.highest_number, claim->number);
+            if (directory == known().owner && claim == latest) listing.has_latest = true;
             if (claim == current_) {
                 has_current = true;
             } else {
@@ -213,7 +220,7 @@ Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
 
 Result<void> ObjectOwnership::renew(Fiber& fiber, const Listing& listing) {
     const bool was_contested = known().is_contested;
-    const std::uint64_t uploaded_count = parts_.stats.uploaded_count;
+    IndexEnds covered(parts_.catalog());
     StoreClaim claim{listing.highest_number + 1, parts_.rng.next()};
     MORTAR_TRY(commit(fiber, [&](StoreOwnership& next) {
         if (!next.claims.empty())
@@ -236,9 +243,12 @@ Result<void> ObjectOwnership::renew(Fiber& fiber, const Listing& listing) {
                                       parts_.node.request_deadline()));
         if (current_) replaced.push_back(claim_name(directory, *current_));
     }
+    // A copy that has had the store to itself may go on deleting until its last listing is too old.
+    if (!listing.rivals.empty() && (!current_ || !listing.has_latest))
+        cover_.suspend_until(deadline_after(
+            parts_.env.clock, parts_.options().ownership_interval * UNANSWERED_INTERVALS));
     current_ = claim;
-    renewed_at_ = parts_.env.clock.now();
-    renewed_after_count_ = uploaded_count;
+    cover_.on_written(std::move(covered));
     const Result<void> removed = remove_all(fiber, replaced);
     return removed.is(ErrorCode::CANCELLED) ? removed : Result<void>();
 }
@@ -291,7 +301,10 @@ Result<Adoption> ObjectOwnership::adopt(Fiber& fiber) {
             ++adoption.predecessor_count;
         }
     }));
+    if (!listing.has_latest) cover_.revoke();
     MORTAR_TRY(renew(fiber, {.highest_number = listing.highest_number}));
+    cover_.suspend_until(MonoTime());
+    outdated_.reset();
     MORTAR_TRY(check_locked(fiber));
     return adoption;
 }

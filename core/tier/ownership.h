@@ -1,17 +1,18 @@
 // ObjectOwnership decides whether a leader may write to the store and delete from it, for one term.
 // Shape:     a copy of the data directories has the cluster's id and names the same objects. So each leader commits a new claim
-//            to the catalog, writes it to the store, and removes the cluster's earlier ones. It renews the claim while it uploads.
+//            to the catalog, writes it to the store, and removes the cluster's earlier ones. It renews the claim to cover new objects.
 //            A claim in the store that the catalog lacks is a copy's. Whoever sees one writes a new claim, so that the copy sees
 //            one too, and deletes nothing until the operator calls adopt. A restored cluster has another id: it writes to its own
-//            directory, and claims its predecessor's only by adopt.
-// Errors:    those of ObjectStore, TierNode::check_store and MetadataLog::propose.
+//            directory, and claims its predecessor's only by adopt. An outdated copy of the store gets no claim, except by adopt.
+// Errors:    those of ObjectStore, TierNode::check_store, OutdatedStoreCheck and MetadataLog::propose.
 // Suspends:  what takes Fiber&.
 // Invariant: a claim is committed before it is written, and written before any object of the term.
 //            A leader deletes only after its claim has stood alone for long enough that a running copy would have answered it.
 #pragma once
 
 #include "core/fiber/mutex.h"
-#include "core/tier/tier_parts.h"
+#include "core/tier/claim_cover.h"
+#include "core/tier/outdated_store_check.h"
 
 namespace mortar {
 
@@ -37,6 +38,9 @@ class ObjectOwnership {
     OwnershipState state() const;
     // Why it may not upload, or else empty.
     const std::string& obstacle() const { return obstacle_; }
+    // A sentence for the operator if the store is an outdated copy, or else empty.
+    const std::string& outdated_store() const { return outdated_.finding(); }
+    ClaimCover& cover() { return cover_; }
 
   private:
     struct Listing {
@@ -44,12 +48,13 @@ class ObjectOwnership {
         std::vector<std::string> rivals = {};
         std::uint64_t highest_number = 0;
         bool lacks_current = false;  // in some directory
+        bool has_latest = false;     // of the cluster's claims, in its own directory
     };
 
     const StoreOwnership& known() const { return parts_.catalog().store(); }
     std::vector<ObjectOwner> directories(bool with_unadopted) const;
-    bool is_renewal_due() const;
     Result<void> check_locked(Fiber& fiber);
+    Result<void> check_latest(Fiber& fiber, const Listing& listing);
     Result<void> find_store(Fiber& fiber);
     Result<void> write_marker(Fiber& fiber, std::uint64_t store_id);
     bool has_indexed_objects() const;
@@ -65,8 +70,8 @@ class ObjectOwnership {
     std::optional<StoreClaim> current_;  // the last one that this leader wrote
     MonoTime alone_since_ = NEVER;       // of its claims
     MonoTime confirmed_at_;              // when the last listing without a rival began
-    MonoTime renewed_at_;
-    std::uint64_t renewed_after_count_ = 0;  // of uploads
+    ClaimCover cover_{parts_};
+    OutdatedStoreCheck outdated_{parts_};
     std::string obstacle_;
 };
 

@@ -25,7 +25,7 @@ struct TierOptions {
     Duration retry_delay_max = seconds(10);
 
     // Between two checks of who owns the objects. A new leader deletes nothing for three of them.
-    // A claim follows an upload within a sixth of one.
+    // A claim follows an upload within about one.
     Duration ownership_interval = seconds(60);
     // Between two listings of all objects. The first comes when a new leader may delete.
     // The audit for missing objects repeats as often.

@@ -12,6 +12,7 @@ void TierService::start(Group& fibers) {
         Group tasks(parts_.env.scheduler);
         tasks.spawn("tier.claim", [this](Fiber& own) { ownership_.run(own); });
         tasks.spawn("tier.schedule", [this](Fiber& own) { uploader_.run(own); });
+        tasks.spawn("tier.confirm", [this](Fiber& own) { confirmer_.run(own); });
         tasks.spawn("tier.advance", [this](Fiber& own) { advancer_.run(own); });
         tasks.spawn("tier.expire", [this](Fiber& own) { deleter_.run(own); });
         tasks.spawn("tier.sweep", [this](Fiber& own) { sweeper_.run(own); });
@@ -27,6 +28,7 @@ Result<Adoption> TierService::adopt(Fiber& fiber) {
     Group worker(parts_.env.scheduler);
     worker.spawn("tier.adopt", [&](Fiber& own) {
         outcome = ownership_.adopt(own);
+        if (outcome->ok()) confirmer_.accept_losses();
         ended.notify_all();
     });
     while (!outcome && !parts_.is_stopped) {
@@ -42,6 +44,9 @@ Result<Adoption> TierService::adopt(Fiber& fiber) {
 TierLeaderStatus TierService::status() const {
     TierLeaderStatus status = parts_.stats;
     status.ownership = ownership_.state();
+    if (std::string loss = confirmer_.loss(); !loss.empty())
+        status.missing_object = std::move(loss);
+    if (!ownership_.outdated_store().empty()) status.missing_object = ownership_.outdated_store();
     for (const Predecessor& predecessor : parts_.catalog().store().predecessors) {
         if (!predecessor.is_adopted) status.unadopted.push_back(to_hex(predecessor.owner));
     }

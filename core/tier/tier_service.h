@@ -1,5 +1,6 @@
 // TierService moves the old records of tiered topics to the object store, for one term of a leader (docs/architecture.md).
-// Shape:    the Uploader sends objects and appends their index records. The Advancer puts those to use and moves the local start.
+// Shape:    the Uploader sends objects and appends their index records. The Advancer puts those to use, and moves the local start
+//           as far as the ObjectConfirmer has found the objects under a later claim.
 //           The ObjectDeleter and the ObjectSweeper remove objects, as far as ObjectOwnership allows.
 //           The ObjectAuditor reports an object that the store lacks.
 //           Until the cluster first uses a store, it has one fiber, which waits.
@@ -23,6 +24,7 @@ class TierService {
     void stop() { parts_.is_stopped = true; }
 
     // The operator declares that no other cluster uses the objects: neither a predecessor, nor a copy.
+    // The objects that the store lacks are accepted as lost.
     Result<Adoption> adopt(Fiber& fiber);
     PartitionUploadStatus status_of(PartitionKey key) const { return uploader_.status_of(key); }
     TierLeaderStatus status() const;
@@ -31,10 +33,11 @@ class TierService {
     TierParts parts_;
     ObjectOwnership ownership_{parts_};
     Uploader uploader_{parts_, ownership_};
+    ObjectConfirmer confirmer_{parts_, ownership_};
     ObjectDeleter deleter_{parts_, ownership_};
-    Advancer advancer_{parts_, ownership_, uploader_, deleter_};
+    Advancer advancer_{parts_, ownership_, uploader_, confirmer_, deleter_};
     ObjectSweeper sweeper_{parts_, ownership_, uploader_.serials()};
-    ObjectAuditor auditor_{parts_, ownership_};
+    ObjectAuditor auditor_{parts_, ownership_, confirmer_};
 };
 
 }  // namespace mortar

@@ -99,7 +99,8 @@ class Backups(BackupCase):
         cluster.cli("consume", "t", code=4, says=lost.name)
 
     def test_a_cluster_whose_store_is_lost_goes_on_with_its_local_messages_and_a_new_store(self):
-        local_after = self.begin()["local_after"]
+        self.begin()
+        local_after = self.hold_local_start()
         self.cli("backup", self.archive)
         store = make_store(self.scratch / "new")
         cluster = self.restore(self.new_cluster("restored", store), "--without-objects")

@@ -76,7 +76,8 @@ class Options(RemoteCase):
 
     def test_dropping_remote_storage_needs_a_confirmation(self):
         self.start_with_store(1)
-        cold = self.fill()["local_after"]
+        self.fill()
+        cold = self.hold_local_start()
         disable = "--set", "remote.storage.enable=false"
         self.retention(*disable, code=2, says="cannot be turned off")
         for options in ["--drop-remote-storage"], [*disable, "--set", "remote.log.delete.on.disable=true"]:
@@ -206,6 +207,30 @@ class Faults(RemoteCase):
         self.publish(3000)
         wait_until(lambda: len(objects_in(moved)) > count, "an upload")
         self.assertEqual(self.cli("consume", "t"), self.published)
+
+    def test_an_outdated_copy_of_the_store_is_used_only_after_an_adoption(self):
+        self.start_with_store(1)
+        uploaded = self.fill()["uploaded_through"]
+        [node] = self.cluster.nodes
+        node.kill()
+        outdated = shutil.copytree(self.store, self.scratch / "outdated")
+        self.cluster.start()
+        self.publish(3000)
+        wait_until(lambda: self.remote()["local_after"] > uploaded, "messages that the copy lacks to leave the disk")
+        node.kill()
+        edit_settings(node, object_store=f"file://{outdated}")
+        copied = objects_in(outdated)
+        node.start()
+        wait_until(lambda: node.status().get("status") == "soft", "the node")
+        self.assertIn("outdated copy", self.fault_of(node, "bad_object")["bad_object"])
+        before = self.remote()["local_after"]
+        self.publish(3000)
+        self.cli("consume", "t", code=4)
+        self.assertIn("adopt-objects", self.fault_of(node, "bad_object")["bad_object"])
+        wait_until(lambda: "outdated copy" in self.remote().get("error", ""), "a refused upload")
+        self.assertEqual([self.remote()["local_after"], objects_in(outdated)], [before, copied])
+        self.cli("cluster", "adopt-objects", "--yes")
+        wait_until(lambda: self.remote()["local_after"] > 9000, "the disk to be freed")
 
     def test_a_copied_data_directory_contests_the_objects_until_they_are_adopted(self):
         self.start_with_store(1)

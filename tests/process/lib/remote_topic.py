@@ -46,11 +46,16 @@ class RemoteTopic:
         self.published += lines
 
     def fill(self, count=6000):
-        """Returns the partition's `remote`, once more than half of the messages are only in the store and nothing more is due."""
+        """Returns the partition's `remote`, once more than half of the messages are only in the store and no upload is due."""
         self.cli("topics", "create", "t", "--partitions", 1, "--remote-storage", "--local-max-size", "1500KiB")
         self.publish(count)
         wait_until(lambda: self.remote()["local_after"] > count // 2 and self.remote()["backlog_bytes"] < MIB, "the old messages to leave the disks")
         return self.remote()
+
+    def hold_local_start(self):
+        """Raises the local limit, because more messages may leave the disks after fill. Returns the last that has left."""
+        self.cli("topics", "alter", "t", "--local-max-size", "1GiB")
+        return self.remote()["local_after"]
 
     def remote(self):
         return self.topic("t")["partition_list"][0]["remote"]

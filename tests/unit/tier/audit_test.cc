@@ -1,4 +1,4 @@
-// The leader reports an object that the store lacks, although nobody reads it.
+// The leader reports an object that the store lacks, although nobody reads it, and does not trust an outdated copy of the store.
 #include "tests/unit/tier/tier_cluster.h"
 
 namespace mortar::tier_test {
@@ -20,32 +20,112 @@ class Audit : public TierTest {
         }
         cluster.start_all();
     }
+    // It lacks the objects of the last 200 of 400 messages.
+    std::shared_ptr<sim::SimBucket> make_outdated_copy(const TopicSettings& settings = tiered()) {
+        begin(settings);
+        cluster.publish(200);
+        world.run_for(seconds(5));
+        const auto copy = std::make_shared<sim::SimBucket>();
+        copy_bucket_to(*copy);
+        cluster.publish(200);
+        world.run_for(FILL_TIME * 2);
+        return copy;
+    }
+    void remove_claims() {
+        const StoreOwnership known = cluster.catalog().store();
+        for (const StoreClaim& claim : known.claims)
+            bucket->remove(claim_name(known.owner, claim));
+    }
 };
 
-TEST_F(Audit, an_outdated_copy_of_the_store_is_reported_until_it_is_complete) {
+TEST_F(Audit, an_outdated_copy_of_the_store_gets_nothing_until_it_is_complete) {
+    const auto copy = make_outdated_copy();
+    const std::size_t copied_count = copy->objects().size();
+    for (int term = 0; term < 2; ++term) {
+        restart_with(copy);
+        cluster.publish(200);
+        world.run_for(seconds(10));
+        EXPECT_EQ(cluster.tier().local_after, Sequence(400));
+        EXPECT_EQ(copy->objects().size(), copied_count);
+        EXPECT_NE(status().missing_object.find(objects().back().text()), std::string::npos);
+        EXPECT_NE(status().missing_object.find("adopt-objects"), std::string::npos);
+    }
+    EXPECT_EQ(count_lines("object_store_outdated"), 2);
+
+    // A program that copies in the order of the names begins with the claims.
+    for (const auto& [name, object] : bucket->objects()) {
+        if (!ObjectName::parse(name)) copy->put(name, object.written);
+    }
+    world.run_for(seconds(10));
+    EXPECT_EQ(cluster.tier().local_after, Sequence(400));
+    copy_bucket_to(*copy);
+    ASSERT_TRUE(cluster.drain());
+    EXPECT_EQ(status().missing_object, "");
+    cluster.expect_readable();
+}
+
+TEST_F(Audit, an_outdated_copy_that_is_adopted_is_used_and_its_loss_is_still_reported) {
+    const auto copy = make_outdated_copy();
+    const std::string first_missing =
+        std::ranges::find_if(bucket->objects(), [&](const auto& each) {
+            return ObjectName::parse(each.first) && copy->find(each.first) == nullptr;
+        })->first;
+    restart_with(copy);
+    ASSERT_TRUE(run_until([&] { return !status().missing_object.empty(); }));
+    ASSERT_TRUE(cluster.manage({wire::ManageAction::ADOPT_OBJECTS}).ok());
+    // Later objects in the copy do not hide the hole from a later leader.
+    for (int term = 0; term < 2; ++term) {
+        cluster.publish(200);
+        ASSERT_TRUE(cluster.drain());
+        EXPECT_NE(status().missing_object.find(first_missing), std::string::npos);
+        restart_with(copy);
+    }
+    EXPECT_EQ(count_lines("object_missing"), 2);
+}
+
+TEST_F(Audit, an_outdated_copy_is_completed_if_the_disks_have_all_that_it_lacks) {
+    restart_with(make_outdated_copy({{SETTING_REMOTE_ENABLE, "true"}}));
+    ASSERT_TRUE(cluster.configure(tiered()).ok());
+    ASSERT_TRUE(cluster.drain());
+    cluster.expect_readable();
+}
+
+TEST_F(Audit, a_store_that_goes_back_in_time_under_its_leader_frees_nothing) {
+    const auto copy = make_outdated_copy();
+    sim::SimBucket complete;
+    copy_bucket_to(complete);
+    *bucket = *copy;
+    cluster.publish(200);
+    world.run_for(seconds(10));
+    EXPECT_EQ(cluster.tier().local_after, Sequence(400));
+    EXPECT_NE(status().missing_object.find("outdated"), std::string::npos);
+    // It lacks what the leader uploaded before it noticed.
+    *bucket = complete;
+    ASSERT_TRUE(cluster.drain());
+    cluster.expect_readable();
+}
+
+TEST_F(Audit, a_store_that_loses_its_claim_is_asked_for_every_local_object_again) {
+    cluster.adjust = [](BrokerOptions& options) { options.tier.sweep_interval = seconds(3600); };
+    const auto copy = make_outdated_copy({{SETTING_REMOTE_ENABLE, "true"}});
+    *bucket = *copy;
+    world.run_for(OWNERSHIP_INTERVAL * 2);
+    ASSERT_TRUE(cluster.configure(tiered()).ok());
+    ASSERT_TRUE(cluster.drain());
+    cluster.expect_readable();
+}
+
+TEST_F(Audit, neither_a_lost_claim_nor_a_lost_object_alone_stops_the_uploads) {
     begin();
     cluster.publish(200);
     ASSERT_TRUE(cluster.drain());
-    const auto copy = std::make_shared<sim::SimBucket>();
-    copy_bucket_to(*copy);
-    const std::size_t copied_count = objects().size();
-    cluster.publish(200);
-    ASSERT_TRUE(cluster.drain());
-    const std::string first_missing = objects().at(copied_count).text();
-
-    // Later objects in the copy do not hide the hole from a later leader.
-    for (int term = 0; term < 2; ++term) {
-        restart_with(copy);
-        ASSERT_TRUE(run_until([&] { return status().audit_count > 0; }, seconds(5)));
-        EXPECT_NE(status().missing_object.find(first_missing), std::string::npos);
+    for (const bool loses_claim : {true, false}) {
+        loses_claim ? remove_claims() : bucket->remove(objects().back().text());
+        restart_with(bucket);
         cluster.publish(200);
-        ASSERT_TRUE(cluster.drain());
+        EXPECT_TRUE(cluster.drain());
     }
-    EXPECT_EQ(count_lines("object_missing"), 2);
-
-    copy_bucket_to(*copy);
-    EXPECT_TRUE(run_until([&] { return status().missing_object.empty(); }, seconds(5)));
-    cluster.expect_readable();
+    EXPECT_EQ(count_lines("object_store_outdated"), 0);
 }
 
 TEST_F(Audit, a_deleted_object_is_reported_until_its_messages_are_removed) {

@@ -121,6 +121,15 @@ class Copies : public TierTest {
     static OwnershipState ownership(TierCluster& of) { return of.status().leader->ownership; }
     // As a snapshot of a running machine.
     void clone() { copy.nodes[0]->disk().restore(cluster.nodes[0]->disk().image()); }
+    // The original goes down with an object in use of which the clone knows nothing, and which no claim covers yet.
+    std::string clone_before_last_upload() {
+        clone();
+        cluster.publish(100);
+        EXPECT_TRUE(run_until([&] { return cluster.tier().uploaded_through.value > 300; }));
+        cluster.kill(0);
+        EXPECT_EQ(objects().back().first, Sequence(301));
+        return objects().back().text();
+    }
     void restore() {
         ByteVector archive;
         backup::ArchiveWriter writer([&archive](Fiber&, ByteSpan bytes) -> Result<void> {
@@ -205,16 +214,15 @@ TEST_F(Copies, an_old_clone_deletes_nothing_while_its_original_is_down) {
     cluster.expect_readable();
 }
 
-TEST_F(Copies, a_snapshot_is_recognized_if_its_original_went_on_for_a_part_of_an_interval) {
+TEST_F(Copies, a_snapshot_is_recognized_as_soon_as_its_original_has_freed_its_disks) {
     constexpr Duration INTERVAL = seconds(60);
     cluster.adjust = [&](BrokerOptions& options) { options.tier.ownership_interval = INTERVAL; };
     cluster.kill(0);
     cluster.start(0);
     ASSERT_TRUE(run_until([&] { return ownership(cluster) == OwnershipState::PENDING; }));
     clone();
-    cluster.publish(300);
+    cluster.publish(100);
     ASSERT_TRUE(run_until([&] { return cluster.tier().local_after.value > 300; }));
-    world.run_for(INTERVAL / 6 + seconds(1));
     cluster.kill(0);
     copy.start_all();
     world.run_for(DELETE_DELAY * 3);
@@ -225,21 +233,48 @@ TEST_F(Copies, a_snapshot_is_recognized_if_its_original_went_on_for_a_part_of_an
 }
 
 TEST_F(Copies, a_recent_snapshot_that_is_started_by_mistake_sweeps_nothing_within_the_delay) {
-    cluster.adjust = [](BrokerOptions& options) { options.tier.ownership_interval = seconds(600); };
-    cluster.kill(0);
-    cluster.start(0);
-    cluster.publish(100);
-    ASSERT_TRUE(cluster.drain());
-    clone();
-    cluster.publish(300);
-    ASSERT_TRUE(cluster.drain());
-    cluster.kill(0);
+    const std::string last = clone_before_last_upload();
     copy.start_all();
     world.run_for(DELETE_DELAY - seconds(1));
     ASSERT_GT(copy.status().leader->sweep_count, 0U);
+    EXPECT_NE(bucket->find(last), nullptr);
     copy.kill(0);
     cluster.start(0);
     cluster.expect_readable();
+}
+
+TEST_F(Copies, an_original_uploads_again_what_a_snapshot_took_for_abandoned) {
+    const std::string last = clone_before_last_upload();
+    copy.start_all();
+    ASSERT_TRUE(run_until([&] { return bucket->find(last) == nullptr; }));
+    cluster.start(0);
+    ASSERT_TRUE(cluster.drain());
+    world.run_for(DELETE_DELAY * 3);
+    cluster.expect_readable();
+    copy.expect_readable();
+}
+
+TEST_F(Copies, an_original_that_returns_waits_for_the_last_deletions_of_a_snapshot) {
+    const std::string last = clone_before_last_upload();
+    copy.start_all();
+    ASSERT_TRUE(run_until([&] { return ownership(copy) == OwnershipState::OWNED; }));
+    cluster.start(0);
+    ASSERT_TRUE(run_until([&] { return ownership(cluster) == OwnershipState::CONTESTED; }));
+    // A sweep may delete for so long after its listing of the claims.
+    world.run_for(OWNERSHIP_INTERVAL * 2);
+    bucket->remove(last);
+    ASSERT_TRUE(cluster.drain());
+    cluster.expect_readable();
+}
+
+TEST_F(Copies, an_original_stops_a_snapshot_that_has_deleted_shared_objects) {
+    clone();
+    cluster.kill(0);
+    copy.start_all();
+    copy.purge();
+    ASSERT_TRUE(run_until([&] { return objects().empty(); }));
+    cluster.start(0);
+    EXPECT_TRUE(run_until([&] { return ownership(copy) == OwnershipState::CONTESTED; }));
 }
 
 TEST_F(Copies, a_restored_cluster_deletes_only_its_own_objects) {

@@ -191,7 +191,7 @@ TEST_F(Upload, many_partitions_share_a_few_uploads_and_mutations) {
     std::set<std::string> waiting;
     std::size_t most_waiting = 0;
     bucket->observer = [&](const sim::StoreEvent& event) {
-        if (!ObjectName::parse(event.name)) return;
+        if (event.op != sim::StoreEvent::Op::PUT || !ObjectName::parse(event.name)) return;
         if (event.stage == sim::StoreEvent::Stage::SENT) waiting.insert(event.name);
         if (event.stage == sim::StoreEvent::Stage::ANSWERED) waiting.erase(event.name);
         most_waiting = std::max(most_waiting, waiting.size());

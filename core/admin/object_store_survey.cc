@@ -33,7 +33,8 @@ std::shared_ptr<const ObjectStoreReport> survey_object_store(const StatusSources
     report->tier = std::move(tier);
     report->cold = std::move(cold);
     const std::optional<TierLeaderStatus>& leader = report->tier.leader;
-    if (!report->cold.fault && leader && !leader->missing_object.empty())
+    // Unlike the error of a reader, the leader's sentence says whether the disks are filling.
+    if (leader && !leader->missing_object.empty())
         report->cold.fault = make_error(ErrorCode::OBJECT_MISSING, leader->missing_object);
     add_store_sizes(sources, *report);
     const MonoTime now = sources.clock.now();

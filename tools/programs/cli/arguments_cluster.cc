@@ -169,6 +169,8 @@ void add_cluster_adopt(cmdline::App& cluster, Invocation& invocation) {
         "store. This cluster then\ndeletes the objects that it no longer needs, including "
         "all that the other one wrote after the backup\nor the copy. Running it again "
         "changes nothing.\n"
+        "\nIt also accepts the loss of objects that the store lacks. A leader that has stopped "
+        "freeing its disks\nbecause of them, as with an outdated copy of the store, then goes on.\n"
         "\nColumns: result (adopted), predecessors (the clusters whose objects it has just "
         "adopted), claims\n(those of copies, which it has removed from the store).\n");
 }

@@ -37,7 +37,7 @@ int cluster_adopt(Fiber& fiber, Session& session, const ClusterAdopt& arguments)
     print_stderr(
         "takes over the objects of the cluster from which this one was restored or copied, and "
         "deletes those that it does not need; that cluster loses messages if it still uses this "
-        "store\n");
+        "store; messages whose objects this store lacks are accepted as lost\n");
     if (!arguments.yes) {
         print_stderr("type adopt to continue: ");
         std::string typed;

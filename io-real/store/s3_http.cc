@@ -46,13 +46,17 @@ Result<ByteVector> digest_of(const EVP_MD* function, ByteSpan bytes) {
 }
 
 // libcurl signs each of these.
-Result<HeaderList> headers_of(const S3Request& request, const Credentials& credentials) {
+Result<HeaderList> headers_of(const S3Request& request, ByteSpan md5,
+                              const Credentials& credentials) {
     std::vector<std::string> lines;
-    const ByteVector sha256 = MORTAR_TRY(digest_of(EVP_sha256(), request.body));
-    lines.push_back("x-amz-content-sha256: " + to_hex(sha256));
+    if (request.signs_body) {
+        const ByteVector sha256 = MORTAR_TRY(digest_of(EVP_sha256(), request.body));
+        lines.push_back("x-amz-content-sha256: " + to_hex(sha256));
+    } else {
+        lines.emplace_back("x-amz-content-sha256: UNSIGNED-PAYLOAD");
+    }
     if (request.method == S3Method::PUT) {
         // Some servers, such as SeaweedFS, compare only this one with the body.
-        const ByteVector md5 = MORTAR_TRY(digest_of(EVP_md5(), request.body));
         lines.push_back("Content-MD5: " + to_base64(md5));
         // With no type or application/octet-stream, SeaweedFS compresses what looks like text, and then decompresses
         // megabytes for each ranged request.
@@ -84,14 +88,18 @@ class Transfer {
 
     Result<S3Response> run(const S3Server& server, const Credentials& credentials,
                            const Abandoned& abandoned) {
-        headers_ = MORTAR_TRY(headers_of(request_, credentials));
+        ByteVector md5;
+        if (request_.method == S3Method::PUT) md5 = MORTAR_TRY(digest_of(EVP_md5(), request_.body));
+        headers_ = MORTAR_TRY(headers_of(request_, md5, credentials));
         set_server(server, credentials);
         set_request();
         const CURLcode code = refused_option_ != CURLE_OK ? refused_option_ : perform(abandoned);
         if (abandoned) return make_error(ErrorCode::CANCELLED);
         if (code != CURLE_OK && !response_.is_cut) return failure(code, server);
         response_.status = status();
-        response_.has_etag = !header("ETag").empty();
+        const std::string etag = header("ETag");
+        response_.has_etag = !etag.empty();
+        response_.is_etag_md5 = !md5.empty() && etag == fmt::format("\"{}\"", to_hex(md5));
         response_.content_range = header("Content-Range");
         response_.bucket_region = header("x-amz-bucket-region");
         response_.date = header("Date");
@@ -114,7 +122,7 @@ class Transfer {
             set(CURLOPT_CAINFO, server.ca_file.c_str());
             set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
         }
-        if (!server.uses_proxy) set(CURLOPT_PROXY, "");
+        if (server.is_loopback) set(CURLOPT_PROXY, "");
         set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:s3", server.region).c_str());
         set(CURLOPT_USERNAME, credentials.access_key_id.c_str());
         set(CURLOPT_PASSWORD, credentials.secret_access_key.c_str());

@@ -15,8 +15,8 @@ namespace mortar::store {
 struct S3Server {
     std::string bucket_url;  // without a final '/'
     std::string region;
-    std::string ca_file;     // empty = the system's authorities
-    bool uses_proxy = true;  // the one that https_proxy or http_proxy names, if any
+    std::string ca_file;       // empty = the system's authorities
+    bool is_loopback = false;  // if so, https_proxy and http_proxy do not apply
 };
 
 enum class S3Method : std::uint8_t { GET, PUT, DELETE };
@@ -28,6 +28,7 @@ struct S3Request {
     ByteSpan body = {};
     std::optional<ObjectRange> range = {};
     std::uint64_t response_bytes_max = 0;  // of a success
+    bool signs_body = true;  // with its SHA-256. The MD5 of a PUT is signed in either case.
 };
 
 struct S3Response {
@@ -35,6 +36,7 @@ struct S3Response {
     ByteVector body;
     bool is_cut = false;  // the body was longer than allowed
     bool has_etag = false;
+    bool is_etag_md5 = false;  // of the body of the PUT, so the server has received exactly that
     std::string content_range;
     std::string bucket_region;
     std::string date;

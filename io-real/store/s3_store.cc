@@ -3,6 +3,7 @@
 #include <curl/curl.h>
 #include <fmt/format.h>
 
+#include "io-real/store/body_signing.h"
 #include "io-real/store/s3_response.h"
 #include "io-real/store/threaded_store.h"
 
@@ -48,15 +49,21 @@ class S3Backend final : public Backend {
     explicit S3Backend(S3Options options)
         : prefix_(std::move(options.prefix)),
           server_(std::move(options.server)),
-          credentials_(std::move(options.credentials)) {}
+          credentials_(std::move(options.credentials)),
+          signing_(server_) {}
 
     Result<void> put(const std::string& name, ByteSpan bytes, const Abandoned& abandoned) override {
-        const Exchange exchange =
-            MORTAR_TRY(send({S3Method::PUT, path_of(name), bytes}, {}, abandoned));
-        const S3Response& response = exchange.response;
-        // Status 200 alone confirms nothing: it may carry an error, or come from another kind of server.
-        if (response.status == 200 && response.has_etag && is_blank(response)) return {};
-        return failure(exchange, "s3:PutObject");
+        S3Request request{S3Method::PUT, path_of(name), bytes};
+        request.signs_body = signing_.is_needed(bytes.size());
+        Exchange exchange = MORTAR_TRY(send(request, {}, abandoned));
+        if (!request.signs_body && calls_for_signing(exchange.response)) {
+            signing_.require();
+            request.signs_body = true;
+            exchange = MORTAR_TRY(send(request, {}, abandoned));
+        }
+        if (!is_stored(exchange.response)) return failure(exchange, "s3:PutObject");
+        if (exchange.response.is_etag_md5) signing_.on_md5_etag();
+        return {};
     }
 
     Result<void> get(const std::string& name, std::optional<ObjectRange> range, ByteVector& into,
@@ -132,6 +139,17 @@ class S3Backend final : public Backend {
         return as_string_view(response.body).find_first_not_of(" \r\n") == std::string_view::npos;
     }
 
+    // Status 200 alone confirms nothing: it may carry an error, or come from another kind of server.
+    static bool is_stored(const S3Response& response) {
+        return response.status == 200 && response.has_etag && is_blank(response);
+    }
+
+    // Of a PUT with an unsigned body, which a bucket's policy may forbid. Throttling and server errors say nothing about it.
+    static bool calls_for_signing(const S3Response& response) {
+        if (is_stored(response)) return !response.is_etag_md5;
+        return response.status == 400 || response.status == 403 || response.status == 501;
+    }
+
     Result<Exchange> send(const S3Request& request, ByteVector buffer, const Abandoned& abandoned) {
         Credentials credentials = MORTAR_TRY(credentials_.current());
         S3Response response =
@@ -173,6 +191,7 @@ class S3Backend final : public Backend {
     const std::string prefix_;
     const S3Server server_;
     CredentialSource credentials_;
+    BodySigning signing_;
 };
 
 }  // namespace

@@ -1,6 +1,7 @@
 // An object store in a bucket of Amazon S3 or of a compatible server.
 // Shape:   it uses PutObject, GetObject, DeleteObject and ListObjectsV2, so there are no multipart uploads to abandon.
-// Durable: the server has compared the object's MD5 before put returns.
+// Durable: the server has compared the object's MD5 before put returns. A PUT without a SHA-256 (body_signing.h) is sent again with
+//          one if the server refuses it, or if its ETag is not that MD5.
 #pragma once
 
 #include <memory>

@@ -1,5 +1,6 @@
 """An HTTP proxy for one server on the loopback interface, which delays and counts requests. The kernel moves the bodies."""
 
+import base64
 import collections
 import contextlib
 import fcntl
@@ -34,11 +35,12 @@ def read_head(connection):
     return head
 
 
-def discard(client, count):
+def discard(client, head, count):
     client.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
     with open(os.devnull, "wb") as nowhere:
         splice(client, nowhere, count)
-    client.sendall(b'HTTP/1.1 200 OK\r\nETag: "none"\r\nContent-Length: 0\r\n\r\n')
+    md5 = base64.b64decode(re.search(rb"\r\ncontent-md5: *(\S+)", head, re.IGNORECASE)[1])
+    client.sendall(f'HTTP/1.1 200 OK\r\nETag: "{md5.hex()}"\r\nContent-Length: 0\r\n\r\n'.encode())
 
 
 class LatencyProxy:
@@ -77,7 +79,7 @@ class LatencyProxy:
             time.sleep(self.latency_s)
             length = re.search(rb"\r\ncontent-length: *(\d+)", head, re.IGNORECASE)
             if self.discards and method == b"PUT" and b"/data/" in target:
-                discard(client, int(length[1]))
+                discard(client, head, int(length[1]))
                 continue
             server.sendall(head)
             if length:

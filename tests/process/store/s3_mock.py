@@ -61,6 +61,7 @@ class Handler(BaseHTTPRequestHandler):
         self.resource, _, query = self.path.partition("?")
         self.query = dict(parse_qsl(query, keep_blank_values=True))
         self.server.requests.append((self.command, self.headers["Host"], self.path))
+        self.server.signed_bodies.append(self.headers["x-amz-content-sha256"] != "UNSIGNED-PAYLOAD")
         fault = self.server.next_fault()
         reply = fault(self) if callable(fault) else fault or self.usual_reply()
         if reply is None:
@@ -76,7 +77,7 @@ class Handler(BaseHTTPRequestHandler):
 
     def usual_reply(self):
         host = self.headers["Host"].partition(":")[0]
-        path = f"/{host.removesuffix('.localhost')}{self.resource}" if host.endswith(".localhost") else self.resource
+        path = f"/{host.removesuffix('.localhost')}{self.resource}" if host.endswith(".localhost") and host != "s3.localhost" else self.resource
         bucket, _, key = unquote(path[1:]).partition("/")
         right = {"PUT": "PutObject", "DELETE": "DeleteObject", "GET": "GetObject" if key else "ListBucket"}[self.command]
         if refusal := self.check_signature():
@@ -113,7 +114,7 @@ class Handler(BaseHTTPRequestHandler):
         md5 = hashlib.md5(self.body)
         if self.headers["Content-MD5"] != base64.b64encode(md5.digest()).decode():
             return error(400, "BadDigest", "The Content-MD5 you specified did not match what we received.")
-        if self.headers["x-amz-content-sha256"] != hashlib.sha256(self.body).hexdigest():
+        if self.headers["x-amz-content-sha256"] not in ("UNSIGNED-PAYLOAD", hashlib.sha256(self.body).hexdigest()):
             return error(400, "XAmzContentSHA256Mismatch")
         self.server.objects[key] = self.body
         return Reply(200, headers={"ETag": f'"{md5.hexdigest()}"'})
@@ -153,7 +154,7 @@ class S3Mock(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.port, self.region, self.page_size = self.server_address[1], "us-east-1", 1000
         self.keys, self.denied = {ACCESS_KEY: (SECRET_KEY, None)}, set()
-        self.objects, self.faults, self.requests, self.connections = {}, [], [], []
+        self.objects, self.faults, self.requests, self.connections, self.signed_bodies = {}, [], [], [], []
         self.endpoint = f"{'https' if certificate else 'http'}://127.0.0.1:{self.port}"
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

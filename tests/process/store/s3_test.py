@@ -1,6 +1,7 @@
 """The S3 store against a server that fails in the ways that S3 and its proxies do."""
 
 import codecs
+import hashlib
 import os
 import threading
 from pathlib import Path
@@ -12,7 +13,7 @@ from certificates import Authority
 from kafka_case import main
 from local_broker import free_ports
 from local_cluster import wait_until
-from s3_mock import ACCESS_KEY, SECRET_KEY, Reply, S3Mock, error, listing, signature
+from s3_mock import ACCESS_KEY, SECRET_KEY, Handler, Reply, S3Mock, error, listing, signature
 
 EVERY_REQUEST = (put("a", b"x"), get("a"), get("a", 0, 1), remove("a"), page())
 TOKEN = "IQoJb3JpZ2luX2Vj//" + "t0ken+" * 300 + "=="
@@ -111,6 +112,50 @@ class Responses(MockCase):
                                ([listing([], "same")] * 2, "does not advance")):
             self.mock.faults = replies
             self.assert_fails(page(after="a"), "STORE_UNAVAILABLE", words)
+
+
+class BodySigning(MockCase):
+    DATA = os.urandom(1 << 20)
+
+    def signed_in_put(self, *faults: object, data: bytes = DATA) -> list[bool]:
+        """Makes a put that must succeed. Returns for each of its requests whether that had a SHA-256."""
+        self.mock.faults, self.mock.signed_bodies, self.mock.objects = list(faults), [], {}
+        self.store.do(put("a", data))
+        self.assertTrue(self.mock.objects == {"mq/a": data})
+        return self.mock.signed_bodies
+
+    def test_large_bodies_are_unsigned_once_an_etag_was_their_md5(self) -> None:
+        def encrypt(request: Handler) -> Reply:
+            request.usual_reply()
+            return Reply(200, headers={"ETag": f'"{"0" * 32}"'})
+
+        self.assertEqual([self.signed_in_put(encrypt), self.signed_in_put(), self.signed_in_put()], [[True], [True], [False]])
+        self.assertEqual(self.signed_in_put(data=b"x"), [True])
+
+    def test_beyond_loopback_only_tls_allows_unsigned_bodies(self) -> None:
+        authority = Authority(self.root)
+        for scheme, certificate in (("http", None), ("https", authority.issue("s3", "DNS:s3.localhost"))):
+            self.mock = self.enterContext(S3Mock(certificate))
+            self.open(self.settings | {"object_store_endpoint": f"{scheme}://s3.localhost:{self.mock.port}"}, AWS_CA_BUNDLE=authority.file)
+            self.assertEqual([self.signed_in_put(), self.signed_in_put()], [[True], [scheme == "http"]])
+
+    def test_a_server_that_refuses_an_unsigned_body_gets_it_signed_and_no_further_one(self) -> None:
+        for refusal in (error(403, "AccessDenied"), error(400, "InvalidArgument"), error(501, "NotImplemented")):
+            self.open(self.settings)
+            self.assertEqual([self.signed_in_put(), self.signed_in_put(refusal), self.signed_in_put()], [[True], [False, True], [True]])
+
+    def test_throttling_is_no_refusal(self) -> None:
+        self.signed_in_put()
+        self.mock.faults = [error(503, "SlowDown")]
+        self.assert_fails(put("a", self.DATA), "STORE_UNAVAILABLE", "SlowDown")
+        self.assertEqual(self.signed_in_put(), [False])
+
+    def test_an_altered_body_is_replaced_on_a_server_that_ignores_content_md5(self) -> None:
+        def store_altered(request: Handler) -> Reply:
+            self.mock.objects["mq/a"] = altered = request.body[::-1]
+            return Reply(200, headers={"ETag": f'"{hashlib.md5(altered).hexdigest()}"'})
+
+        self.assertEqual([self.signed_in_put(), self.signed_in_put(store_altered), self.signed_in_put()], [[True], [False, True], [True]])
 
 
 class Connections(MockCase):

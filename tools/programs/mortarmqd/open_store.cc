@@ -81,7 +81,7 @@ Result<store::S3Server> server_of(const Config& config, const std::string& bucke
     server.bucket_url = is_virtual ? fmt::format("{}://{}.{}", scheme, bucket, endpoint->authority)
                                    : fmt::format("{}://{}/{}", scheme, endpoint->authority, bucket);
     server.ca_file = setting_or_variable(config.object_store_ca_file, "", {"AWS_CA_BUNDLE"}).value;
-    server.uses_proxy = !is_loopback_host(endpoint->host);
+    server.is_loopback = is_loopback_host(endpoint->host);
     return server;
 }
 

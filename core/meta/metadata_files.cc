@@ -13,6 +13,10 @@ constexpr const char* SNAPSHOT_TMP = "snapshot.tmp";
 // After a generation that could not be written, the next try.
 constexpr std::uint64_t RETRY_RECORDS = 64;
 constexpr std::size_t WRITE_PIECE_BYTES = 1u << 20;
+// A start reads and rewrites a block for each record after the snapshot. So these blocks take at most 1 MiB, or eight times the
+// size of a larger snapshot: the state decides how long a start takes, and snapshots add little to what is written.
+constexpr std::uint64_t GENERATION_RECORDS_MIN = 256;
+constexpr std::uint64_t SNAPSHOT_BYTES_PER_RECORD = BLOCK_BYTES / 8;
 }  // namespace
 
 Result<void> MetadataFiles::begin(Fiber& fiber) {
@@ -25,6 +29,7 @@ Result<void> MetadataFiles::begin(Fiber& fiber) {
     }
     MORTAR_TRY(mark_durable(fiber, Sequence{}));
     generation_ = snapshot_through_ = Sequence{};
+    snapshot_bytes_ = 0;
     return {};
 }
 
@@ -32,6 +37,7 @@ Result<void> MetadataFiles::take_over(Fiber& fiber, const RecoveredMetadata& fou
     if (!found.damaged_snapshots.empty())
         MORTAR_TRY(set_aside(fiber, env_, folder_, found.damaged_snapshots));
     generation_ = snapshot_through_ = sequence_of(found.base);
+    snapshot_bytes_ = found.base_bytes;
     known_durable_ = sequence_of(found.known_durable);
     return {};
 }
@@ -42,6 +48,7 @@ Result<void> MetadataFiles::go_on_from(Fiber& fiber, Sequence first) {
     LogFile log{first, nullptr, {}, layout.unit_bytes(), layout};
     log.file = MORTAR_TRY(env_.disk.open(fiber, path, OpenMode::READ_WRITE));
     logs_.push_back(std::move(log));
+    due_at_records_ = records_per_generation();
     return {};
 }
 
@@ -101,6 +108,11 @@ void MetadataFiles::put_off_generation(Sequence committed) {
     due_at_records_ = committed_in_newest(committed) + RETRY_RECORDS;
 }
 
+std::uint64_t MetadataFiles::records_per_generation() const {
+    return std::min(snapshot_records_,
+                    std::max(GENERATION_RECORDS_MIN, snapshot_bytes_ / SNAPSHOT_BYTES_PER_RECORD));
+}
+
 std::uint64_t MetadataFiles::committed_in_newest(Sequence committed) const {
     if (!is_open() || committed < first()) return 0;
     return sequence_distance(first(), committed) + 1;
@@ -127,6 +139,7 @@ Result<MetadataFiles::LogFile> MetadataFiles::prepare(Fiber& fiber, const Catalo
         MORTAR_TRY(publish_file(fiber, env_.disk, folder_, SNAPSHOT_TMP, snapshot_name));
         abandoned_snapshots_.erase(covered);
         snapshot_through_ = covered;
+        snapshot_bytes_ = snapshot.size();
     }
     return next;
 }
@@ -184,7 +197,7 @@ Result<void> MetadataFiles::publish(Fiber& fiber, LogFile next) {
     logs_.push_back(std::move(next));
     abandoned_snapshots_.clear();
     has_unreadable_ = false;
-    due_at_records_ = has_old_layout() ? 0 : snapshot_records_;
+    due_at_records_ = has_old_layout() ? 0 : records_per_generation();
     return {};
 }
 

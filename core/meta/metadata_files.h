@@ -36,7 +36,7 @@ class MetadataFiles {
         : env_(env),
           folder_(std::move(folder)),
           snapshot_records_(snapshot_records),
-          due_at_records_(snapshot_records) {}
+          due_at_records_(records_per_generation()) {}
 
     // One of the two comes first, and then a generation. begin: where nothing is that counts; what was in quarantine is not
     // continued, and a log that a failed try left behind its snapshot is removed.
@@ -64,7 +64,8 @@ class MetadataFiles {
     // The record behind keep_through is durably gone, whether all of it was written or not.
     Result<void> undo_append(Fiber& fiber, Sequence keep_through);
 
-    // A new one is due when the newest log file holds enough of what is committed, or a file could not be read.
+    // A new one is due when the newest log file holds enough of what is committed, or a file could not be read. Enough is
+    // in proportion to the size of the snapshot, and at most snapshot_records.
     bool is_generation_due(Sequence committed) const;
     // It could not be written (the disk is full).
     void put_off_generation(Sequence committed);
@@ -94,6 +95,7 @@ class MetadataFiles {
   private:
     Result<void> write_next_log(Fiber& fiber, const MetadataRecords& records, LogFile& log);
     Result<void> remove_abandoned_snapshots(Fiber& fiber, Sequence after);
+    std::uint64_t records_per_generation() const;
     std::uint64_t committed_in_newest(Sequence committed) const;
     std::deque<LogFile>::const_iterator log_behind(Sequence sequence) const;
     Error only_in_snapshot(Sequence sequence) const;
@@ -102,6 +104,7 @@ class MetadataFiles {
     Env& env_;
     std::string folder_;
     std::uint64_t snapshot_records_;
+    std::uint64_t snapshot_bytes_ = 0;  // of the newest snapshot on disk
     std::uint64_t due_at_records_;
     bool has_unreadable_ = false;
     bool writes_blocks_ = false;

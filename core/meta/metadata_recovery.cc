@@ -29,6 +29,7 @@ struct SnapshotFile {
     MutationId offset;
     std::string name;
     std::optional<Catalog> state;  // absent when damaged
+    std::uint64_t size_bytes = 0;
 };
 
 struct Inventory {
@@ -283,6 +284,7 @@ class Recovery {
             if (state.is(ErrorCode::UNSUPPORTED_FORMAT)) return std::move(state).error();
             if (state.ok() && state->last_mutation() == snapshot.offset) {
                 snapshot.state = std::move(state).value();
+                snapshot.size_bytes = bytes.size();
             } else {
                 raise_alarm(env_.log, Alarm::METADATA_SNAPSHOT_DAMAGED, {{"path", path}});
             }
@@ -295,6 +297,7 @@ class Recovery {
         for (auto at = inventory_.snapshots.rbegin(); at != inventory_.snapshots.rend(); ++at) {
             if (!at->state.has_value()) continue;
             Result<RecoveredMetadata> recovered = replay(fiber, std::move(*at->state));
+            if (recovered.ok()) recovered->base_bytes = at->size_bytes;
             if (recovered.ok() || !is_damage(recovered.error())) return recovered;
             if (reason.empty()) reason = recovered.error().detail;
         }

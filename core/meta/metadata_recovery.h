@@ -42,7 +42,8 @@ struct RecoveredMetadata {
     bool is_tail_torn = false;
     // The file proves that the torn record was never synced (core/log/unfinished_write.h).
     bool is_tail_unfinished = false;
-    MutationId base;  // of the snapshot that the state was built on; 0 = none
+    MutationId base;               // of the snapshot that the state was built on; 0 = none
+    std::uint64_t base_bytes = 0;  // the size of that snapshot
     std::vector<std::string> damaged_snapshots;  // names of files that were not needed
 };
 

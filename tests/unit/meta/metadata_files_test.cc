@@ -62,6 +62,44 @@ TEST(MetadataFiles, a_long_log_is_rewritten_in_small_pieces_to_the_same_bytes) {
     }
 }
 
+// After a generation with so many topics, and perhaps a restart: how many committed records make the next one due.
+std::uint64_t records_until_due(std::uint64_t topic_count, std::uint64_t snapshot_records,
+                                bool restarts, std::uint64_t& snapshot_bytes) {
+    Node node;
+    std::uint64_t count = 0;
+    node.run([&](Fiber& fiber) {
+        Catalog state;
+        for (std::uint64_t id = 1; id <= topic_count; ++id)
+            state.apply(topic(id).mutation);
+        snapshot_bytes = encode_metadata_snapshot(state).size();
+        std::optional<MetadataFiles> files(std::in_place, node.env, "metadata", snapshot_records);
+        ASSERT_TRUE(files->begin(fiber).ok());
+        ASSERT_TRUE(begin_generation(fiber, *files, state).ok());
+        if (restarts) {
+            files.emplace(node.env, "metadata", snapshot_records);
+            ASSERT_TRUE(
+                files->take_over(fiber, recover_metadata(fiber, node.env, "metadata").value())
+                    .ok());
+            ASSERT_TRUE(files->go_on_from(fiber, Sequence(topic_count + 1)).ok());
+        }
+        while (!files->is_generation_due(Sequence(topic_count + count)))
+            ++count;
+    });
+    return count;
+}
+
+TEST(MetadataFiles, the_log_after_a_snapshot_grows_in_proportion_to_it_within_bounds) {
+    for (const bool restarts : {false, true}) {
+        std::uint64_t snapshot_bytes = 0;
+        EXPECT_EQ(records_until_due(1, 8192, restarts, snapshot_bytes), 256U);
+        const std::uint64_t count = records_until_due(9000, 8192, restarts, snapshot_bytes);
+        EXPECT_EQ(count, 8 * snapshot_bytes / BLOCK_BYTES);
+        EXPECT_GT(count, 300U);
+        EXPECT_EQ(records_until_due(9000, 300, restarts, snapshot_bytes), 300U);
+        EXPECT_EQ(records_until_due(1, 64, restarts, snapshot_bytes), 64U);
+    }
+}
+
 TEST(MetadataFiles, an_older_file_is_read_until_it_is_removed) {
     Node node;
     node.run([&](Fiber& fiber) {

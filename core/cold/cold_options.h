@@ -14,7 +14,7 @@ struct ColdOptions {
     std::uint64_t cache_bytes = 0;  // 0: the node's share of memory_max_bytes
     std::uint64_t index_cache_bytes = 4U << 20;
     // The most that is fetched ahead of one reader. It is less while the cache is in demand.
-    std::uint32_t read_ahead_block_count = 32;
+    std::uint32_t read_ahead_block_count = 64;
     std::uint32_t request_count_max = 48;  // at a time
     Duration request_timeout = seconds(10);
     Duration backoff_min = milliseconds(50);

@@ -19,7 +19,7 @@ constexpr std::uint32_t FIRST_WINDOW_BLOCK_COUNT = 2;
 // When a reader had to wait for a block that was being fetched ahead.
 constexpr std::uint32_t WINDOW_GROWTH_FACTOR = 4;
 
-ColdRecords copy_records(const ColdBlock& block, Sequence from, Sequence through,
+ColdRecords take_records(const ColdBlock& block, Sequence from, Sequence through,
                          std::uint64_t bytes_max) {
     const std::size_t first = block.index_of(from);
     const std::size_t last =
@@ -27,14 +27,18 @@ ColdRecords copy_records(const ColdBlock& block, Sequence from, Sequence through
     std::size_t end = first + 1;
     while (end <= last && block.bytes_of(first, end).size() < bytes_max)
         ++end;
-    const ByteSpan source = block.bytes_of(first, end);
-    const auto bytes = std::make_shared<const ByteVector>(source.begin(), source.end());
-    count_work(&WorkCounts::bytes, source.size());
+    ByteSpan rest = block.bytes_of(first, end);
+    std::shared_ptr<const ByteVector> owner = block.owner();
+    if (2 * rest.size() < owner->capacity()) {
+        count_work(&WorkCounts::bytes, rest.size());
+        owner = std::make_shared<const ByteVector>(rest.begin(), rest.end());
+        rest = *owner;
+    }
     ColdRecords result;
     result.records.reserve(end - first);
-    for (ByteSpan rest = *bytes; !rest.empty();) {
+    while (!rest.empty()) {
         const Record record = parse_unverified_record(rest).value();
-        result.add(record, bytes, bytes->size());
+        result.add(record, owner, owner->capacity());
         rest = rest.subspan(record_bytes(record));
     }
     result.aborted =
@@ -124,7 +128,7 @@ Result<ColdRecords> ColdReader::read(Fiber& fiber, PartitionKey key, Sequence fr
         if (!slot.was_awaited) ++hit_count_;
         faults_.on_read(ref);
     }
-    ColdRecords result = copy_records(slot.data, from, through, bytes_max);
+    ColdRecords result = take_records(slot.data, from, through, bytes_max);
     const Sequence next = result.records.back().last().next();
     const std::uint32_t window = is_look_up(wait) ? 0 : take_window(slot, from, next);
     cache_.on_read(ref, from, next);

@@ -1,5 +1,6 @@
 // ColdReader reads the records that a partition has only in the object store. A node has one, which outlasts its terms.
-// Shape:     a result is a copy, so a slow client holds nothing of the cache. Searches of the index ask the store nothing.
+// Shape:     a result with at least half of a block shares its bytes, and counts them all as pinned. A smaller one is a copy.
+//            Neither keeps a block in the cache. Searches of the index ask the store nothing.
 // Owns:      the caches of blocks and of index entries, and the requests to the store.
 // Errors:    STORE_UNAVAILABLE while a block has not arrived, or TIMED_OUT once it is overdue for a look-up;
 //            OBJECT_MISSING and OBJECT_CORRUPT, which name the object and are logged; TRIMMED if retention has removed

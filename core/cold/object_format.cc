@@ -125,7 +125,7 @@ Result<ColdBlock> ColdBlock::decode(const ObjectEntry& entry, std::size_t block,
     if (bytes.size() != expected.size_bytes || crc32c(bytes) != expected.crc)
         return corrupt_block(entry, block, "have the wrong checksum");
     ColdBlock decoded;
-    decoded.bytes_ = std::move(bytes);
+    decoded.bytes_ = std::make_shared<const ByteVector>(std::move(bytes));
     decoded.record_bytes_ = expected.totals.record_bytes;
     decoded.memory_bytes_ = memory_bytes(expected);
     decoded.first_ = expected.first;
@@ -136,7 +136,7 @@ Result<ColdBlock> ColdBlock::decode(const ObjectEntry& entry, std::size_t block,
 }
 
 bool ColdBlock::read_records(const BlockEntry& block) {
-    const ByteSpan records = ByteSpan(bytes_).first(record_bytes_);
+    const ByteSpan records = ByteSpan(*bytes_).first(record_bytes_);
     offsets_.reserve(block.totals.record_count);
     Sequence next = block.first;
     for (std::size_t offset = 0; offset < records.size();) {
@@ -150,7 +150,7 @@ bool ColdBlock::read_records(const BlockEntry& block) {
 }
 
 bool ColdBlock::read_aborted() {
-    ByteReader reader(ByteSpan(bytes_).subspan(record_bytes_));
+    ByteReader reader(ByteSpan(*bytes_).subspan(record_bytes_));
     if (reader.remaining() % BLOCK_ABORT_BYTES != 0) return false;
     while (reader.remaining() > 0) {
         const AbortedTransaction each{reader.id<ProducerId>(), reader.id<Sequence>(),
@@ -168,12 +168,12 @@ Record ColdBlock::record(std::size_t index) const {
 ByteSpan ColdBlock::bytes_of(std::size_t first, std::size_t end) const {
     MORTAR_ASSERT(first < end && end <= offsets_.size());
     const std::size_t end_offset = end == offsets_.size() ? record_bytes_ : offsets_[end];
-    return ByteSpan(bytes_).subspan(offsets_[first], end_offset - offsets_[first]);
+    return ByteSpan(*bytes_).subspan(offsets_[first], end_offset - offsets_[first]);
 }
 
 std::size_t ColdBlock::index_of(Sequence sequence) const {
     const auto is_before = [&](std::uint32_t offset) {
-        return parse_unverified_record(ByteSpan(bytes_).subspan(offset))->last() < sequence;
+        return parse_unverified_record(ByteSpan(*bytes_).subspan(offset))->last() < sequence;
     };
     const auto found = std::ranges::partition_point(offsets_, is_before);
     MORTAR_ASSERT(found != offsets_.end());
@@ -188,7 +188,7 @@ ColdBlock ColdBlock::part_from(Sequence sequence, std::size_t bytes) const {
     ColdBlock part;
     const ByteSpan records = bytes_of(first, end);
     count_work(&WorkCounts::bytes, records.size());
-    part.bytes_.assign(records.begin(), records.end());
+    part.bytes_ = std::make_shared<const ByteVector>(records.begin(), records.end());
     part.record_bytes_ = records.size();
     part.first_ = record(first).sequence;
     part.last_ = record(end - 1).last();

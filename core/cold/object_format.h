@@ -64,6 +64,8 @@ class ColdBlock {
     Record record(std::size_t index) const;
     // The encoded records from `first` to before `end`.
     ByteSpan bytes_of(std::size_t first, std::size_t end) const;
+    // What keeps those bytes valid after the block.
+    const std::shared_ptr<const ByteVector>& owner() const { return bytes_; }
     // Of the record that covers a sequence of the block.
     std::size_t index_of(Sequence sequence) const;
     // Complete for the block's records.
@@ -80,7 +82,7 @@ class ColdBlock {
     bool read_records(const BlockEntry& block);
     bool read_aborted();
 
-    ByteVector bytes_;
+    std::shared_ptr<const ByteVector> bytes_;
     std::size_t record_bytes_ = 0;
     std::size_t memory_bytes_ = 0;
     Sequence first_;

@@ -96,6 +96,35 @@ TEST_F(ColdCache, a_fast_reader_has_many_requests_under_way_across_objects) {
     });
 }
 
+TEST_F(ColdCache, a_lone_reader_gets_more_than_32_blocks_for_each_round_trip) {
+    options.cache_bytes = 256 * BLOCK_BYTES;
+    run_cold([&] {
+        add_cold_blocks(1024);
+        const MonoTime began = env.clock.now();
+        consume(*fiber, Sequence(1), 1024 * BLOCK_RECORDS, {BLOCK_RECORDS});
+        EXPECT_LT(env.clock.now() - began, LATENCY * 1024 / 32);
+        EXPECT_LE(peak_bytes, options.cache_bytes);
+    });
+}
+
+TEST_F(ColdCache, a_large_result_shares_its_block_and_a_small_one_pins_only_itself) {
+    run_cold([&] {
+        add_cold_blocks(1);
+        const auto read = [&](std::uint64_t count) {
+            return cold->read(*fiber, KEY, Sequence(1), Sequence(count), UINT64_MAX, nullptr)
+                .value();
+        };
+        const ColdRecords whole = read(BLOCK_RECORDS);
+        const ColdRecords half = read(BLOCK_RECORDS / 2);
+        EXPECT_EQ(half.owners, whole.owners);
+        EXPECT_EQ(half.pinned_bytes, BLOCK_BYTES);
+        EXPECT_EQ(read(BLOCK_RECORDS / 4).pinned_bytes, BLOCK_BYTES / 4);
+        restart_reader();
+        EXPECT_EQ(as_string_view(half.records.at(0).value),
+                  value_of(KEY, Sequence(1), VALUE_BYTES));
+    });
+}
+
 TEST_F(ColdCache, little_is_fetched_ahead_of_a_slow_reader_and_nothing_for_a_single_read) {
     options.cache_bytes = 128 * BLOCK_BYTES;
     run_cold([&] {

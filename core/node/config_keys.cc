@@ -194,7 +194,7 @@ constexpr Key KEYS[] = {
         "the part of memory_max_bytes that the keys of a compaction pass may take; 0 derives it",
         "0..68719476736", 0, std::uint64_t{64} << 30),
     number_key<&Config::metadata_snapshot_records>(
-        "metadata_snapshot_records", "metadata changes between snapshots, 64..1048576",
+        "metadata_snapshot_records", "the most metadata changes between snapshots, 64..1048576",
         "64..1048576", 64, 1'048'576),
     flag_key<&Config::direct_io>("direct_io", "busy logs bypass the page cache, true or false"),
     flag_key<&Config::metrics_enabled>("metrics_enabled", "serve /metrics, true or false"),

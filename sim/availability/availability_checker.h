@@ -37,11 +37,6 @@ class AvailabilityChecker {
     void on_silenced(std::size_t broker) { silent_since_[broker] = world_.now(); }
     // A consumer stays with a follower whose link to the clients is slow, and is then not judged.
     void on_slowed_for_clients(std::size_t broker) { silent_since_[broker] = NEVER; }
-    bool reads_from_slow_follower(const Traffic& traffic) const {
-        const auto found =
-            traffic.follower() ? silent_since_.find(*traffic.follower()) : silent_since_.end();
-        return found != silent_since_.end() && found->second == NEVER;
-    }
 
     // How often a partition's clients were judged while a broker or a link did not work.
     std::uint64_t checks_during_faults() const { return checks_during_faults_; }

@@ -44,14 +44,27 @@ void WatchedCluster::start_client(Traffic& traffic, bool is_producer) {
         const Result<void> ended = client->run(fiber);
         if (!ended.ok()) failure_ = node.name() + " fails: " + ended.error().to_string();
     });
-    clients_.push_back({node, std::move(program)});
+    clients_.push_back({node, std::move(program), is_producer ? nullptr : &traffic});
 }
 
 Result<void> WatchedCluster::look() {
     if (!failure_.empty()) return make_error(ErrorCode::DAMAGED, failure_);
     for (Traffic& traffic : traffic_)
         traffic.advance_to(cluster_.world().now());
+    if (is_finishing_) heal_paths_from_followers();
     return checker_.look();
+}
+
+// No bound holds for a consumer whose follower has a slow path to it, so it gets its backlog over a healthy one.
+void WatchedCluster::heal_paths_from_followers() {
+    for (Client& client : clients_) {
+        if (client.consumed == nullptr) continue;
+        const std::optional<std::size_t> follower = client.consumed->follower();
+        if (!follower || !client.slow_paths.contains(*follower)) continue;
+        cluster_.tell(fmt::format("the path from {} to {} is healed",
+                                  cluster_.brokers()[*follower]->name(), client.node.name()));
+        cluster_.heal({client.slow_paths.extract(*follower).mapped()});
+    }
 }
 
 Result<void> WatchedCluster::watch_until(const std::string& what,
@@ -82,11 +95,7 @@ Result<void> WatchedCluster::watch_until_caught_up() {
 }
 
 Result<void> WatchedCluster::finish() {
-    // No bound holds for such a consumer, so it gets its backlog over a healthy link.
-    const auto is_slowed = [this](const Traffic& traffic) {
-        return checker_.reads_from_slow_follower(traffic);
-    };
-    if (std::ranges::any_of(traffic_, is_slowed)) heal_links();
+    is_finishing_ = true;
     MORTAR_TRY(watch_until_caught_up());
     for (Traffic& traffic : traffic_)
         traffic.stop();
@@ -155,13 +164,13 @@ void WatchedCluster::break_peer_links(BrokerNode& broker, Direction direction,
 void WatchedCluster::break_links_to_clients(BrokerNode& broker, const PathFault& fault) {
     cluster_.tell("the paths from " + broker.name() + " to the clients have the same fault");
     checker_.on_slowed_for_clients(broker.index());
-    for (const Client& client : clients_)
-        broken_paths_.push_back(
-            cluster_.world().network().break_path(broker.node(), client.node, fault));
+    for (Client& client : clients_)
+        client.slow_paths[broker.index()] =
+            cluster_.world().network().break_path(broker.node(), client.node, fault);
 }
 
 void WatchedCluster::heal_links() {
-    cluster_.tell("all paths are healed");
+    cluster_.tell("all paths between the brokers are healed");
     cluster_.heal(std::exchange(broken_paths_, {}));
 }
 

@@ -5,6 +5,7 @@
 
 #include <deque>
 #include <functional>
+#include <map>
 #include <memory>
 #include <vector>
 
@@ -36,7 +37,7 @@ class WatchedCluster {
     // Until every client has finished with all that has been offered to it by now.
     Result<void> watch_until_caught_up();
     // Offers no more, and expects each message to be acknowledged and received.
-    // It first heals all links if a consumer reads from a follower whose link to it is slow.
+    // If a consumer reads from a follower whose path to it is slow, it heals that one path.
     Result<void> finish();
 
     // As kill -9: the kernel closes its connections.
@@ -50,16 +51,20 @@ class WatchedCluster {
                     const PathFault& fault);
     void break_peer_links(BrokerNode& broker, Direction direction, const PathFault& fault);
     void break_links_to_clients(BrokerNode& broker, const PathFault& fault);
+    // Those between the brokers.
     void heal_links();
 
   private:
     struct Client {
         SimNode& node;
         std::unique_ptr<SteadyClient> program;
+        const Traffic* consumed = nullptr;                   // null for a producer
+        std::map<std::size_t, PathFaultId> slow_paths = {};  // to it, by broker
     };
 
     void start_client(Traffic& traffic, bool is_producer);
     Result<void> look();
+    void heal_paths_from_followers();
 
     DrillCluster& cluster_;
     std::size_t founder_count_ =
@@ -67,7 +72,8 @@ class WatchedCluster {
     std::deque<Traffic> traffic_;
     std::vector<Client> clients_;
     AvailabilityChecker checker_;
-    std::vector<PathFaultId> broken_paths_;
+    std::vector<PathFaultId> broken_paths_;  // between brokers
+    bool is_finishing_ = false;
     std::string failure_;  // of a client
 };
 

@@ -56,8 +56,12 @@ class QueueHost : public Host {
     virtual std::optional<std::uint64_t> due_time(const Place& message) const = 0;
     // As has_message, for a reader that also gets aborted messages.
     virtual bool has_uncommitted_message(const Place& first, std::uint64_t count) const = 0;
-    // The object store may be keeping this broker from the partition's older messages just now.
+    // A fault of the object store, or a pause, may be keeping this broker from the partition's older messages just now.
     virtual bool is_store_late(const Place& partition) const = 0;
+    // Readers of the object store may have to take turns in this broker's cache just now.
+    virtual bool is_cache_contended() const = 0;
+    // This broker's disk has the whole index of the partition's objects, and returns it.
+    virtual bool can_read_index(const Place& partition) const = 0;
     virtual void on_queue_check(QueueRule rule) = 0;
     virtual void on_queue_violation(QueueRule rule, const char* promise, const Place& place,
                                     const std::string& seen) = 0;

@@ -383,11 +383,21 @@ void QueueModel::on_paced(std::uint64_t member, Time pause) {
         worker->resumes_at = std::max(worker->resumes_at.value_or(0), context_.now() + pause);
 }
 
-bool QueueModel::is_waiting(const Worker& worker) const {
+bool QueueModel::is_asking(const Worker& worker) const {
     if (worker.is_share_waiting) return worker.is_share_waiting();
     return worker.pull && !worker.is_unheard && worker.held_count < held_max(worker, 1) &&
-           (!worker.resumes_at || context_.is_late(*worker.resumes_at)) &&
            context_.host().queued_bytes(worker.connection) < FULL_SOCKET_BYTES;
+}
+
+bool QueueModel::is_waiting(const Worker& worker) const {
+    return is_asking(worker) && (!worker.resumes_at || context_.is_late(*worker.resumes_at));
+}
+
+// Workers read a partition one at a time. A member that has ended may still be reading.
+bool QueueModel::is_reading(const Group& group) const {
+    return std::ranges::any_of(members_, [&group](const auto& each) {
+        return each.second->is_reading && each.second->group == group.id;
+    });
 }
 
 void QueueModel::check_waits(Group& group) {
@@ -396,7 +406,7 @@ void QueueModel::check_waits(Group& group) {
         if (!worker->wait) continue;
         const Wait wait = *worker->wait;
         const QueuePartition& partition = group.partitions[wait.partition];
-        // The broker reports no read of a share worker.
+        // The broker reports no read of a share worker. check_cold_waits bounds this wait.
         const bool waits_for_store =
             worker->is_share_waiting && partition.is_behind_store(wait.sequence);
         if (!is_waiting(*worker) || !partition.is_deliverable(wait.sequence) || waits_for_store) {
@@ -411,17 +421,26 @@ void QueueModel::check_waits(Group& group) {
 }
 
 void QueueModel::find_waits(Group& group) {
-    // Workers read a partition one at a time. A member that has ended may still be reading.
-    const bool is_reading = std::ranges::any_of(members_, [&group](const auto& each) {
-        return each.second->is_reading && each.second->group == group.id;
-    });
+    if (is_reading(group)) return;
     for (const auto& worker : group.workers) {
-        if (is_reading || worker->wait || !is_waiting(*worker)) continue;
+        if (worker->wait || !is_waiting(*worker)) continue;
         context_.host().on_queue_check(QueueRule::NO_IDLE_WORKER);
         for (const std::uint64_t index : worker->served) {
             if (const std::optional<std::uint64_t> sequence = group.partitions[index].deliverable())
                 worker->wait = {index, *sequence, context_.now()};
         }
+    }
+}
+
+// A native worker whose reads keep failing counts as waiting here.
+void QueueModel::check_cold_waits(Group& group) {
+    const bool waits_for_disk = is_reading(group);
+    for (std::uint64_t index = 0; index < group.partitions.size(); ++index) {
+        const auto awaits = [&](const auto& worker) {
+            return worker->served.contains(index) && is_asking(*worker);
+        };
+        group.partitions[index].check_cold_wait(!waits_for_disk &&
+                                                std::ranges::any_of(group.workers, awaits));
     }
 }
 
@@ -438,6 +457,7 @@ void QueueModel::check_timers() {
             partition.check_timers();
         check_waits(group);
         find_waits(group);
+        check_cold_waits(group);
     }
 }
 

@@ -112,10 +112,15 @@ class QueueModel {
     void judge_settle(const Pending& pending, Code code);
     std::uint64_t held_max(const Worker& worker, std::uint64_t first_prefetch_count) const;
     void check_share(const Group& group, const Worker& worker, const Place& where);
+    // It has a request open, and room for a message.
+    bool is_asking(const Worker& worker) const;
+    // And the broker has no reason of its own to let it rest.
     bool is_waiting(const Worker& worker) const;
+    bool is_reading(const Group& group) const;
     // Judges the waits that check_timers has found, before an event ends them.
     void check_waits(Group& group);
     void find_waits(Group& group);
+    void check_cold_waits(Group& group);
     static void end_waits(Group& group);
 
     QueueContext context_;

@@ -9,8 +9,12 @@
 namespace mortar::sim::model {
 namespace {
 
-// A leader notices within this time that its wall clock was set forward.
-constexpr Time STEP_NOTICED_WITHIN = 5 * SECOND;
+// A leader compares due times with its wall clock at least this often.
+constexpr Time WALL_CLOCK_READ_WITHIN = 5 * SECOND;
+// For the requests before its own, its own GET, and one read that is repeated after a second.
+constexpr Time COLD_WAIT_MAX = 2 * SECOND;
+// For its turn in a full cache: four times the 2.5 s for which a block that nobody reads may stay.
+constexpr Time CACHE_WAIT_MAX = 10 * SECOND;
 
 Time from_unix_ms(std::uint64_t unix_ms) {
     return static_cast<Time>(std::min<std::uint64_t>(unix_ms, FOREVER / MILLISECOND)) * MILLISECOND;
@@ -26,7 +30,8 @@ QueuePartition::QueuePartition(QueueContext& context, const QueueGroup& group, s
       past_(past),
       next_first_(restored.next_first),
       acknowledged_count_(restored.acknowledged),
-      wall_offset_(from_unix_ms(context.host().wall_unix_ms()) - context.now()) {
+      wall_offset_(from_unix_ms(context.host().wall_unix_ms()) - context.now()),
+      looked_at_(context.now()) {
     for (const auto& [sequence, stored] : restored.unsettled) {
         Message& message = messages_[sequence];
         message.failures = stored.failures;
@@ -120,6 +125,7 @@ void QueuePartition::on_leaving(std::uint64_t number, bool is_clean) {
 }
 
 QueuePartition::Message* QueuePartition::take_available(std::uint64_t sequence) {
+    cold_wait_ = {};
     if (sequence >= next_first_) {
         if (!context_.expect(QueueRule::ACCOUNTING, sequence == next_first_,
                              "a group passes over no message", place(next_first_),
@@ -234,15 +240,30 @@ void QueuePartition::check_blame(std::uint64_t sequence, const Message& message)
 void QueuePartition::look_at_wall_clock() {
     const std::uint64_t wall_unix_ms = context_.host().wall_unix_ms();
     const Time offset = from_unix_ms(wall_unix_ms) - context_.now();
-    if (std::abs(offset - wall_offset_) > 2 * MILLISECOND) {
-        wall_offset_ = offset;
-        stepped_at_ = context_.now();
+    const Time passed = context_.now() - std::exchange(looked_at_, context_.now());
+    const Time change = std::abs(offset - wall_offset_) - 2 * MILLISECOND;
+    // No drift exceeds a half, so the wall clock advances by at least two thirds of that time, and by at most twice that time.
+    if (change > passed) stepped_at_ = context_.now();
+    if (change > 0) {
+        const Time least = std::exchange(wall_offset_, offset) - passed / 3;
+        while (!past_offsets_.empty() && past_offsets_.back().offset >= least)
+            past_offsets_.pop_back();
+        past_offsets_.push_back({least, context_.now()});
     }
     for (auto& [sequence, message] : messages_) {
         if (message.due_unix_ms == 0 || message.due_unix_ms > wall_unix_ms) continue;
         message.due_unix_ms = 0;
         if (past_.messages.contains(sequence)) past_.messages[sequence].due_unix_ms = 0;
     }
+}
+
+// The leader's timer rests on one of these offsets, so it may be late by what the wall clock has gained since then.
+Time QueuePartition::least_recent_offset() {
+    while (!past_offsets_.empty() &&
+           context_.is_late(past_offsets_.front().until + WALL_CLOCK_READ_WITHIN))
+        past_offsets_.pop_front();
+    return past_offsets_.empty() ? wall_offset_
+                                 : std::min(wall_offset_, past_offsets_.front().offset);
 }
 
 void QueuePartition::check_due(std::uint64_t sequence, const Message& message) {
@@ -270,9 +291,10 @@ void QueuePartition::on_deferred(std::uint64_t sequence, std::uint64_t due_unix_
     const std::uint64_t wall_unix_ms = context_.host().wall_unix_ms();
     // One that was ready, and that the object store withholds, may be tried again shortly.
     constexpr std::uint64_t STORE_RETRY_MS_MAX = 2000;
-    const bool waits_for_store = was_touched && context_.host().is_cold(place(sequence)) &&
-                                 context_.host().is_store_late(place()) &&
-                                 due_unix_ms <= wall_unix_ms + STORE_RETRY_MS_MAX;
+    const bool waits_for_store =
+        was_touched && context_.host().is_cold(place(sequence)) &&
+        (context_.host().is_store_late(place()) || context_.host().is_cache_contended()) &&
+        due_unix_ms <= wall_unix_ms + STORE_RETRY_MS_MAX;
     // A close at its last attempt delays it by a second, doubled for each earlier delivery that did not count.
     const std::uint64_t uncounted =
         message->deliveries - std::min(message->deliveries, message->failures + 1);
@@ -470,7 +492,7 @@ std::optional<std::uint64_t> QueuePartition::deliverable() const {
     return is_deliverable(sequence) ? std::optional(sequence) : std::nullopt;
 }
 
-// The broker may release a due message well before the model insists on it, above all while its clock drifts or after a step.
+// The broker may release a due message before the model insists on it, above all after a step of its clock.
 bool QueuePartition::is_behind_store(std::uint64_t sequence) const {
     const std::uint64_t wall_unix_ms = context_.host().wall_unix_ms();
     const auto lowest = std::ranges::find_if(messages_, [wall_unix_ms](const auto& each) {
@@ -482,9 +504,34 @@ bool QueuePartition::is_behind_store(std::uint64_t sequence) const {
         place(lowest == messages_.end() ? sequence : std::min(sequence, lowest->first)));
 }
 
+void QueuePartition::check_cold_wait(bool is_awaited) {
+    const std::optional<Time> seen_at = std::exchange(cold_wait_.seen_at, std::nullopt);
+    if (!is_awaited && cold_wait_.total == 0) return;
+    const QueueHost& host = context_.host();
+    const std::optional<std::uint64_t> sequence = deliverable();
+    if (!sequence || !is_behind_store(*sequence) || host.is_store_late(place()) ||
+        !host.can_read_index(place())) {
+        cold_wait_ = {};
+        return;
+    }
+    if (*sequence != cold_wait_.sequence) {
+        cold_wait_ = {.sequence = *sequence};
+    } else if (is_awaited && seen_at) {
+        cold_wait_.total += context_.now() - *seen_at;
+        if (host.is_cache_contended()) cold_wait_.for_cache += context_.now() - *seen_at;
+    }
+    if (!is_awaited) return;
+    cold_wait_.seen_at = context_.now();
+    const Time limit = COLD_WAIT_MAX + std::min(cold_wait_.for_cache, CACHE_WAIT_MAX);
+    context_.expect(QueueRule::NO_IDLE_WORKER, cold_wait_.total <= limit,
+                    "workers wait only briefly for a message from an object store that works",
+                    place(*sequence), "they have waited for {} ms", cold_wait_.total / MILLISECOND);
+}
+
 void QueuePartition::check_timers() {
     look_at_wall_clock();
-    const bool knows_time = !stepped_at_ || context_.is_late(*stepped_at_ + STEP_NOTICED_WITHIN);
+    const bool knows_time = !stepped_at_ || context_.is_late(*stepped_at_ + WALL_CLOCK_READ_WITHIN);
+    const Time timer_offset = least_recent_offset();
     for (auto& [sequence, message] : messages_) {
         if (message.state == State::LEASED) {
             const Time end = lease_start(message) + group_.longest_lease;
@@ -502,7 +549,7 @@ void QueuePartition::check_timers() {
             message.state == State::BACKOFF
                 ? context_.is_late(message.since + longest_backoff(message.failures))
                 : message.state == State::DELAYED && knows_time &&
-                      context_.is_late(from_unix_ms(message.released_unix_ms) - wall_offset_);
+                      context_.is_late(from_unix_ms(message.released_unix_ms) - timer_offset);
         if (is_over) set_state(sequence, message, State::READY);
     }
 }

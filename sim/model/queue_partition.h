@@ -1,6 +1,7 @@
 // The model of one partition of a work queue during one term: where each message stands, who holds it, and when it is due.
 #pragma once
 
+#include <deque>
 #include <memory>
 
 #include "sim/model/history.h"
@@ -66,6 +67,8 @@ class QueuePartition {
     // With all sequences before the group's start.
     std::uint64_t settled_count() const { return next_first_ - 1 - messages_.size(); }
     void check_timers();
+    // Call it with check_timers. is_awaited: a worker has room, and waits for this partition.
+    void check_cold_wait(bool is_awaited);
     void check_status(const Status& reported) const;
 
   private:
@@ -98,6 +101,18 @@ class QueuePartition {
         std::shared_ptr<LeaseHolder> holder;
         bool is_clean = false;
     };
+    // The least that wall_offset_ may have been between two looks.
+    struct PastOffset {
+        Time offset = 0;
+        Time until = 0;
+    };
+    // The time for which workers have waited for a store that works. It adds up, because one request may wait only briefly.
+    struct ColdWait {
+        std::uint64_t sequence = 0;
+        Time total = 0;
+        Time for_cache = 0;                // the part of it with a contended cache
+        std::optional<Time> seen_at = {};  // if a worker was waiting at the last check
+    };
 
     static const char* name_of(State state);
     void check_restored(const Progress& restored);
@@ -107,6 +122,7 @@ class QueuePartition {
     Message* take_available(std::uint64_t sequence);
     void set_state(std::uint64_t sequence, Message& message, State state);
     void look_at_wall_clock();
+    Time least_recent_offset();
     void check_due(std::uint64_t sequence, const Message& message);
     Time lease_start(const Message& message) const;
     void end_delivery(std::uint64_t sequence, bool has_failed);
@@ -130,9 +146,11 @@ class QueuePartition {
     std::uint64_t last_delivery_id_ = 0;
     // By holder: deliveries up to here waited behind one that was blamed.
     std::map<std::string, std::uint64_t> excused_through_;
-    Time wall_offset_ = 0;
-    std::optional<Time>
-        stepped_at_;  // when the model last saw a step of the wall clock, or its drift
+    Time wall_offset_ = 0;  // of the wall clock from the monotonic one; steps and drift change it
+    Time looked_at_;
+    std::optional<Time> stepped_at_;
+    std::deque<PastOffset> past_offsets_;  // ascending in both fields
+    ColdWait cold_wait_;
 };
 
 }  // namespace mortar::sim::model

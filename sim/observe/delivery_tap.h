@@ -81,6 +81,8 @@ class DeliveryTap final : public DeliveryObserver, private model::QueueHost {
     std::optional<std::uint64_t> due_time(const model::Place& message) const override;
     bool has_uncommitted_message(const model::Place& first, std::uint64_t count) const override;
     bool is_store_late(const model::Place& partition) const override;
+    bool is_cache_contended() const override;
+    bool can_read_index(const model::Place& partition) const override;
     void on_queue_check(model::QueueRule rule) override { shared_.queues.count(rule); }
     void on_queue_violation(model::QueueRule rule, const char* promise, const model::Place& place,
                             const std::string& seen) override;

@@ -1,4 +1,5 @@
 // The part of DeliveryTap that serves only the model of work queues.
+#include <algorithm>
 #include <cstdlib>
 
 #include "core/deliver/partition_owner.h"
@@ -7,6 +8,16 @@
 #include "sim/observe/model_events.h"
 
 namespace mortar::sim {
+namespace {
+
+constexpr Duration STORE_TROUBLE_LASTS = seconds(3);
+
+bool is_recent_block_get(const PastGet& get, SimNode& node) {
+    return get.life == node.life() && get.name.contains("/data/") &&
+           get.ended_at >= node.world().now() - STORE_TROUBLE_LASTS;
+}
+
+}  // namespace
 
 void DeliveryTap::open_queue(const ConsumerGroup& group) {
     const Topic* topic = broker_.broker()->catalog().find_topic(group.topic_id);
@@ -106,27 +117,42 @@ bool DeliveryTap::has_uncommitted_message(const model::Place& first, std::uint64
         .has_value();
 }
 
-// A block is late if this node's requests have just failed or been slow, if an object of this partition was damaged, if the node was
-// paused, or if a block that has just come may be in its way in a full cache. One that nobody reads stays for 2.5 s.
+// A block is late if this node's requests have just failed or been slow, if an object of this partition was damaged, or if the node
+// was paused.
 bool DeliveryTap::is_store_late(const model::Place& partition) const {
-    constexpr Duration RECENT = seconds(3);
-    constexpr std::uint64_t BLOCK_BYTES = 1U << 20;
     constexpr Duration SLOW = milliseconds(250);
     if (node_.store() == nullptr) return false;
     const MonoTime now = node_.world().now();
     const std::string directory = fmt::format("/data/{}/{}/", partition.topic, partition.partition);
-    const ColdStatus cold = broker_.broker()->cold_status();
-    const bool is_cache_full = cold.cache_bytes + BLOCK_BYTES > cold.cache_bytes_max;
     for (const PastGet& get : node_.store()->recent_gets()) {
-        if (get.life != node_.life() || !get.name.contains("/data/") || get.ended_at < now - RECENT)
-            continue;
+        if (!is_recent_block_get(get, node_)) continue;
         const bool is_damaged =
             get.error == ErrorCode::OBJECT_MISSING || get.error == ErrorCode::OBJECT_CORRUPT;
         if (is_damaged ? get.name.contains(directory) : get.error.has_value()) return true;
         if (std::min(get.ended_at, now) - get.sent_at >= SLOW) return true;
-        if (is_cache_full && get.ended_at <= now && !get.error) return true;
     }
-    return node_.awake_for() < RECENT;
+    return node_.awake_for() < STORE_TROUBLE_LASTS;
+}
+
+// A block that has just come may be in another's way in a full cache. One that nobody reads stays for 2.5 s.
+bool DeliveryTap::is_cache_contended() const {
+    constexpr std::uint64_t BLOCK_BYTES = 1U << 20;
+    if (node_.store() == nullptr) return false;
+    const ColdStatus cold = broker_.broker()->cold_status();
+    return cold.cache_bytes + BLOCK_BYTES > cold.cache_bytes_max &&
+           std::ranges::any_of(node_.store()->recent_gets(), [this](const PastGet& get) {
+               return is_recent_block_get(get, node_) && get.ended_at != NEVER && !get.error;
+           });
+}
+
+bool DeliveryTap::can_read_index(const model::Place& partition) const {
+    const Topic* topic = broker_.broker()->catalog().find_topic(
+        partition_key_of(partition.topic, partition.partition).topic_id);
+    if (topic == nullptr) return false;
+    const Sequence last =
+        topic->tier.of(static_cast<std::uint16_t>(partition.partition)).index_last;
+    return readable_end(topic->tier.index_topic.value, partition.partition).value_or(0) >=
+           last.value;
 }
 
 void DeliveryTap::on_queue_violation(model::QueueRule rule, const char* promise,

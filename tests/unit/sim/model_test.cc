@@ -264,7 +264,7 @@ TEST_F(UnfairModel, counts_again_after_a_quarantine_between_two_idle_checks) {
 // Three messages are committed, and only the object store has the first.
 class ColdQueue : public ::testing::Test, public QueueHost {
   public:
-    Time now() const override { return SECOND; }
+    Time now() const override { return time; }
     Time awake_for() const override { return SECOND; }
     std::uint64_t wall_unix_ms() const override { return unix_ms; }
     std::optional<std::uint64_t> readable_end(std::uint64_t, std::uint64_t) const override {
@@ -277,25 +277,41 @@ class ColdQueue : public ::testing::Test, public QueueHost {
     bool is_durable(const LedgerEntry&) override { return true; }
     std::optional<std::uint64_t> due_time(const Place&) const override { return {}; }
     bool has_uncommitted_message(const Place&, std::uint64_t) const override { return true; }
-    bool is_store_late(const Place&) const override { return true; }
+    bool is_store_late(const Place&) const override { return has_store_fault; }
+    bool is_cache_contended() const override { return has_full_cache; }
+    bool can_read_index(const Place&) const override { return has_index; }
     void on_queue_check(QueueRule) override {}
     void on_violation(const char* rule, const Place&, const std::string&) override {
         ADD_FAILURE() << rule;
     }
-    void on_queue_violation(QueueRule, const char* promise, const Place&,
+    void on_queue_violation(QueueRule rule, const char* promise, const Place&,
                             const std::string&) override {
-        ADD_FAILURE() << promise;
+        EXPECT_EQ(rule, QueueRule::NO_IDLE_WORKER) << promise;
     }
 
+    // The wall clock advances by wall_step_ms in each 10 ms of the monotonic one.
+    void pass(Time duration, bool is_awaited, std::uint64_t wall_step_ms = 10) {
+        for (const Time end = time + duration; time < end;) {
+            time += 10 * MILLISECOND;
+            unix_ms += wall_step_ms;
+            partition.check_timers();
+            partition.check_cold_wait(is_awaited);
+        }
+    }
+
+    Time time = SECOND;
     std::uint64_t unix_ms = 1000;
+    bool has_store_fault = false;
+    bool has_full_cache = false;
+    bool has_index = true;
+    Settings settings;
+    QueueContext context{*this, settings, 1};
+    QueueGroup group{GROUP, "g", TOPIC, {.sharing = Sharing::KAFKA}};
+    QueuePast past;
+    QueuePartition partition{context, group, 0, past, Progress()};
 };
 
 TEST_F(ColdQueue, has_a_local_message_behind_the_store_only_once_the_cold_one_is_due) {
-    const Settings settings;
-    QueueContext context(*this, settings, 1);
-    const QueueGroup group{GROUP, "g", TOPIC, {.sharing = Sharing::KAFKA}};
-    QueuePast past;
-    QueuePartition partition(context, group, 0, past, Progress());
     partition.on_deferred(1, 5000);
     unix_ms = 4999;
     EXPECT_FALSE(partition.is_behind_store(2));
@@ -303,6 +319,56 @@ TEST_F(ColdQueue, has_a_local_message_behind_the_store_only_once_the_cold_one_is
     partition.check_timers();
     ASSERT_EQ(partition.deliverable(), 2U) << "the broker need not have noticed the step yet";
     EXPECT_TRUE(partition.is_behind_store(2));
+    EXPECT_FALSE(context.has_failed());
+}
+
+TEST_F(ColdQueue, adds_up_the_waits_for_a_store_that_works) {
+    pass(1500 * MILLISECOND, true);
+    pass(10 * SECOND, false);
+    pass(500 * MILLISECOND, true);
+    EXPECT_FALSE(context.has_failed());
+    pass(100 * MILLISECOND, true);
+    EXPECT_TRUE(context.has_failed());
+}
+
+TEST_F(ColdQueue, excuses_a_wait_only_while_the_store_or_the_index_has_a_fault) {
+    has_store_fault = true;
+    pass(10 * SECOND, true);
+    has_store_fault = has_index = false;
+    pass(10 * SECOND, true);
+    has_index = true;
+    pass(2 * SECOND, true);
+    EXPECT_FALSE(context.has_failed());
+    pass(100 * MILLISECOND, true);
+    EXPECT_TRUE(context.has_failed());
+}
+
+TEST_F(ColdQueue, allows_a_limited_wait_for_a_full_cache) {
+    has_full_cache = true;
+    pass(12 * SECOND, true);
+    EXPECT_FALSE(context.has_failed());
+    pass(100 * MILLISECOND, true);
+    EXPECT_TRUE(context.has_failed());
+}
+
+// The wall clock gains 500 ms in the 5 s for which a timer may run.
+TEST_F(ColdQueue, allows_a_drifting_clock_only_what_it_loses_in_one_timer) {
+    partition.on_deferred(1, 23'000);
+    pass(20 * SECOND, false, 11);
+    ASSERT_EQ(unix_ms, 23'000U);
+    pass(450 * MILLISECOND, false, 11);
+    EXPECT_EQ(partition.deliverable(), 2U);
+    pass(100 * MILLISECOND, false, 11);
+    EXPECT_EQ(partition.deliverable(), 1U);
+}
+
+TEST_F(ColdQueue, allows_five_seconds_to_notice_a_step_forward) {
+    partition.on_deferred(1, 100'000);
+    unix_ms = 200'000;
+    pass(5 * SECOND, false);
+    EXPECT_EQ(partition.deliverable(), 2U);
+    pass(100 * MILLISECOND, false);
+    EXPECT_EQ(partition.deliverable(), 1U);
 }
 
 }  // namespace

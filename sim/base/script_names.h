@@ -89,6 +89,8 @@ inline constexpr std::array REGRESSION_NAMES = {"fail-to-save-a-mark",
                                                 "hand-over-while-a-backup-is-idle",
                                                 "let-the-old-leader-decide-a-split-vote",
                                                 "lose-a-voter-before-the-last-vote",
-                                                "fetch-into-a-slow-spare-file"};
+                                                "fetch-into-a-slow-spare-file",
+                                                "cut-the-leader-off-from-the-store",
+                                                "lose-an-object-that-nobody-reads"};
 
 }  // namespace mortar::sim

@@ -51,6 +51,8 @@ constexpr std::array REGRESSION_SCRIPTS = {
     let_the_old_leader_decide_a_split_vote,
     lose_a_voter_before_the_last_vote,
     fetch_into_a_slow_spare_file,
+    cut_the_leader_off_from_the_store,
+    lose_an_object_that_nobody_reads,
 };
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 

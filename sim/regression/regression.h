@@ -58,4 +58,7 @@ Result<void> hand_over_while_a_backup_is_idle(Site& site);
 Result<void> let_the_old_leader_decide_a_split_vote(Site& site);
 Result<void> lose_a_voter_before_the_last_vote(Site& site);
 
+Result<void> cut_the_leader_off_from_the_store(Site& site);
+Result<void> lose_an_object_that_nobody_reads(Site& site);
+
 }  // namespace mortar::sim

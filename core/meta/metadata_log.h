@@ -3,7 +3,7 @@
 // Shape:    catalog() is what is committed. Behind it stands the tail: appended, not yet known to be committed, kept in memory
 //           too. On a leader, propose() validates against the projected catalog, which includes the tail, and waits for the commit
 //           while the log's own fiber syncs. Concurrent proposals are committed in groups. A follower takes the leader's records.
-//           Snapshots hold committed state only. A snapshot and a new log file ("a generation") every snapshot_records, at an
+//           Snapshots hold committed state only. A snapshot and a new log file ("a generation") when one is due, at an
 //           open that finds records behind the last one (they may not be durable yet), for a cut, for save_commit and after a failure;
 //           older files go only after both are durable, one generation is kept. The tail stands again in each new log file.
 // Owns:     folder metadata/ and its files.

@@ -13,6 +13,7 @@
 #include "core/session/pub_handler.h"
 #include "core/session/token_handler.h"
 #include "core/wire/codec.h"
+#include "core/wire/release.h"
 
 namespace mortar {
 namespace {
@@ -164,7 +165,10 @@ void Dispatch::handle(Fiber& fiber, const wire::FrameView& frame) {
                         });
         case Op::NACK:
             return with(wire::decode_nack_of(version_, frame.payload, topic_ids_), allowed, reply,
-                        [this, &serving](const wire::Nack& nack, Reply r) {
+                        [this, &serving](wire::Nack nack, Reply r) {
+                            // Wire version 1 has no such flag, and ignores unknown ones.
+                            if (version_ == wire::WIRE_VERSION)
+                                nack.flags &= static_cast<std::uint16_t>(~wire::NACK_FLAG_RELEASE);
                             serving->delivery.handle_nack(session_, nack, std::move(r));
                         });
         case Op::PING:

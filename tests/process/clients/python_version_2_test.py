@@ -5,8 +5,10 @@ usage: python_version_2_test.py BIN_DIRECTORY [TEST...]
 """
 
 import asyncio
+import importlib
 import pickle
 import queue
+import socket
 import sys
 import threading
 import unittest
@@ -206,6 +208,35 @@ class Queues(BrokerTest):
             self.fill("prefetched")
             with self.client.consume("t", "batches") as other:
                 self.assertEqual(other.receive(60).text, "prefetched")
+
+    def attempt_after_a_release(self, version: int) -> int:
+        wire = importlib.import_module("mortarmq._wire")
+        group = f"version-{version}"
+        self.client.configure_group("t", group, {"mode": "shared", "max.attempts": "5"})
+        topic_id = next(self.client.read("t")).topic_id
+        host, port = self.broker.address.rsplit(":", 1)
+        with socket.create_connection((host, int(port)), timeout=60) as connection, connection.makefile("rb") as stream:
+            def exchange(frame: bytes, wanted_op: int) -> bytes:
+                connection.sendall(frame)
+                while True:
+                    length, op = wire.FRAME_HEAD.unpack(stream.read(wire.FRAME_HEAD.size))
+                    payload = stream.read(length - 1)
+                    self.assertNotEqual(op, wire.ERR, payload)
+                    if op == wanted_op:
+                        return payload
+
+            exchange(wire.encode_connect(version, b""), wire.OK)
+            subscription = wire.decode_subscription(exchange(wire.encode_sub(group, topic_id, "earliest", version), wire.OK)[5:])
+            pull = wire.encode_pull(subscription, 1, 0, 5)
+            confirmation = wire.decode_notice(exchange(b"", wire.NOTICE)).confirmation
+            message = wire.decode_message(exchange(confirmation + pull, wire.MSG))
+            exchange(b"", wire.OK)
+            exchange(wire.encode_settlement(message, message.delivery_id, "release"), wire.OK)
+            return wire.decode_message(exchange(pull, wire.MSG)).attempt
+
+    def test_wire_version_1_ignores_the_release_flag(self) -> None:
+        self.fill("a")
+        self.assertEqual((self.attempt_after_a_release(1), self.attempt_after_a_release(2)), (2, 1))
 
     def test_a_worker_without_a_job_keeps_one_for_its_next_poll(self) -> None:
         self.client.configure_group("t", "polled", {"mode": "shared", "lease.ms": "3000"})

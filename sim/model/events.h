@@ -79,6 +79,7 @@ struct Settle {
     std::uint64_t delivery_id = 0;
     std::uint64_t ownership_epoch = 0;
     std::optional<std::uint64_t> delay_ms = {};
+    bool is_release = false;  // a REQUEUE that a shared group does not count
 };
 
 struct Confirm {

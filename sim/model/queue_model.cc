@@ -262,6 +262,7 @@ void QueueModel::judge_settle(const Pending& pending, Code code) {
         if (code == OK) partition->on_progress(request);
         return;
     }
+    if (partition->is_release(request)) return;
     // "Already settled" is a promise too.
     const bool is_committed = code == OK ? pending.mark && *pending.mark <= committed_mark_
                                          : code != "UNKNOWN_DELIVERY" ||

@@ -199,6 +199,12 @@ void QueuePartition::end_delivery(std::uint64_t sequence, bool has_failed) {
     if (!context_.expect(QueueRule::ONE_LEASE, message != nullptr && message->holder != nullptr,
                          "only a lease can end", place(sequence), "it is not in flight"))
         return;
+    if (!has_failed && requested_ && is_release(*requested_) && requested_->sequence == sequence &&
+        requested_->delivery_id == message->delivery_id) {
+        requested_.reset();
+        --message->deliveries;
+        return set_state(sequence, *message, State::READY);
+    }
     const LeaseHolder& holder = *message->holder;
     const bool is_released = group_.policy.sharing == Sharing::EXCLUSIVE
                                  ? holder.has_ended || holder.revoked.contains(index_)
@@ -389,6 +395,9 @@ bool QueuePartition::on_failure(const LedgerEntry& entry, Message& message) {
                              "a NACK ends only the lease that it names", place(entry.sequence),
                              "it fails while it is {}", name_of(message.state)))
             return false;
+        context_.expect(QueueRule::INNOCENCE, !is_release(*requested_),
+                        "a job that its worker releases does not fail", place(entry.sequence),
+                        "it has failure {}", entry.failures);
         cause = requested_->kind;
     } else {
         requested_.reset();

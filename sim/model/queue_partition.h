@@ -51,6 +51,10 @@ class QueuePartition {
 
     // An ACK or NACK that the broker may carry out before the next one.
     void on_settle(const Settle& request) { requested_ = request; }
+    // It returns its message without a failure, and so without an entry in the ledger.
+    bool is_release(const Settle& request) const {
+        return request.is_release && group_.policy.sharing == Sharing::NATIVE;
+    }
     void on_progress(const Settle& request);
     void on_share_answer(std::uint64_t sequence, std::uint64_t holder, bool is_renewal);
     bool is_being_acknowledged(std::uint64_t sequence) const;

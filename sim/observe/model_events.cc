@@ -2,6 +2,7 @@
 
 #include "core/wire/codec.h"
 #include "core/wire/envelope.h"
+#include "core/wire/release.h"
 #include "sim/image/image_reader.h"
 
 namespace mortar::sim {
@@ -57,6 +58,8 @@ struct RequestTranslator {
                                                : nack.reason == wire::NackReason::REJECT ? REJECT
                                                                                          : REQUEUE);
         settle.delay_ms = nack.delay_ms;
+        settle.is_release = (nack.flags & wire::NACK_FLAG_RELEASE) != 0 && settle.kind == REQUEUE &&
+                            !settle.delay_ms;
         return settle;
     }
     model::Request operator()(const wire::Heartbeat& heartbeat) const {

@@ -228,6 +228,7 @@ class QueueEpisode final : public Episode {
         client::ConsumerOptions options;
         options.topic = JobQueue::TOPIC;
         options.group = JobQueue::SHARED_GROUP;
+        options.releases_overdue = true;
         consumer_ = std::make_unique<client::Consumer>(env_, link_named("library"), options);
         consumer_->start();
         while (!queue_->is_over) {

@@ -2,6 +2,8 @@
 
 #include <array>
 
+#include "core/wire/release.h"
+
 namespace mortar::sim {
 
 QueueWorker::QueueWorker(RunState& state, const client::ClientEnv& env, Rng& rng, JobQueue& queue,
@@ -229,6 +231,8 @@ void QueueWorker::give_back(const Delivery& delivery) {
                     std::array{RETRY, RETRY, REQUEUE, REQUEUE, REJECT}.at(rng_.below(5))};
     if (nack.reason != REJECT && rng_.one_in(2))
         nack.delay_ms = rng_.below(rng_.one_in(2) ? 9'000 : 500);
+    // Also in the NACKs and groups in which the broker must ignore the flag.
+    if (rng_.one_in(2)) nack.flags = wire::NACK_FLAG_RELEASE;
     send(wire::Op::NACK, nack);
     if (rng_.one_in(10)) acknowledge(delivery);
     pull();

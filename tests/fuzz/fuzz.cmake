@@ -5,7 +5,8 @@ set(FUZZ_OPTIONS -O1 -gline-tables-only -fsanitize=fuzzer-no-link,address,undefi
 
 # Instrumented code is slow to compile, so this holds only the decoders and what they link to.
 file(GLOB BATCH_SOURCES CONFIGURE_DEPENDS core/batch/*.cc)
-add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/kafka/protocol/apis.cc core/kafka/protocol/consumer_payload.cc
+add_library(mortar_fuzzed STATIC ${BATCH_SOURCES} core/backup/archive.cc core/backup/archive_objects.cc core/cold/object_entry.cc
+  core/cold/object_format.cc core/partition/record_tally.cc core/kafka/protocol/apis.cc core/kafka/protocol/consumer_payload.cc
   core/kafka/protocol/fields.cc core/kafka/store/group_table.cc core/kafka/groups/membership.cc core/kafka/protocol/message_codec.cc
   core/kafka/groups/modern_membership.cc core/meta/kafka_offset_records.cc core/kafka/protocol/requests.cc core/kafka/protocol/scram.cc
   core/kafka/protocol/topic_names.cc core/kafka/protocol/unpacked_batch.cc core/mqtt/client.cc core/mqtt/packet.cc core/partition/abort_list.cc

@@ -6,6 +6,7 @@
 
 #include "core/base/assert.h"
 #include "core/wire/codec.h"
+#include "core/wire/release.h"
 
 namespace mortar::sim {
 namespace {
@@ -162,6 +163,8 @@ ConsumerRequest Tap::client_consumer_request(ConnId id, Connection& connection, 
                 where(connection, nack->subscription_id, nack->topic_id, nack->partition);
             request.sequence = nack->seq;
             request.ownership_epoch = nack->ownership_epoch;
+            request.is_release =
+                nack->flags == wire::NACK_FLAG_RELEASE && nack->reason == wire::NackReason::REQUEUE;
             told = {Kind::NACK, request.where, nack->seq, nack->reason, nack->delivery_id};
             break;
         }
@@ -387,7 +390,7 @@ void Tap::answer_ok(ConnId id, Connection& connection, const wire::Ok& ok) {
             });
         case wire::Op::NACK:
             return tell([&](Checker& checker) {
-                checker.on_nack_ok(request.where, request.sequence);
+                if (!request.is_release) checker.on_nack_ok(request.where, request.sequence);
                 checker.on_settled(id, request.where, request.ownership_epoch);
             });
         case wire::Op::CREDIT: {

@@ -40,6 +40,7 @@ class Tap {
         OwnershipEpoch ownership_epoch;
         DeliveryId delivery_id;
         bool progress = false;
+        bool is_release = false;        // NACK; the model of work queues knows whether it counts
         bool wants_properties = false;  // SUB
         std::optional<Query> query;
         std::optional<AdminRequest> admin;

@@ -2346,11 +2346,14 @@ class Deliveries {
   }
 
   // Gives prefetched jobs that this worker does not get to back to the others.
-  releaseOverdue(isPulling) {
+  releaseOverdue(isPulling, isCopy) {
     if (this.#queue.length === 0 || !this.#isLongAgo(this.#queue[0].stagedAt)) return;
+    const jobs = this.#queue.filter((delivery) => !isCopy(delivery));
+    if (jobs.length === 0 || !this.#isLongAgo(jobs[0].stagedAt)) return;
     this.prefetches = false;
     if (isPulling) return;
-    for (const delivery of this.#queue.splice(0)) delivery.settled = this.#sendSettlement(delivery, releaseFrame(delivery.frame));
+    this.#queue = this.#queue.filter(isCopy);
+    for (const job of jobs) job.settled = this.#sendSettlement(job, releaseFrame(job.frame));
   }
 
   // Waits for the responses to the ACKs and NACKs sent so far.
@@ -2452,7 +2455,7 @@ class Subscription {
   #terms;
   #credit;
   #releasesOverdue;
-  #waitingCount;
+  #application;
   #assignment;
   #onFatal;
   #onWaiting;
@@ -2466,13 +2469,13 @@ class Subscription {
   #activeAt = now();
   #renewedAt = now();
 
-  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, waitingCount) {
+  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, application) {
     this.allowsDelays = (traits & Trait.DELAYS) !== 0;
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
     this.#releasesOverdue = settings.releasesOverdue && (traits & Trait.SHARED) !== 0;
-    this.#waitingCount = waitingCount;
+    this.#application = application;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#onWaiting = onWaiting;
@@ -2533,9 +2536,9 @@ class Subscription {
 
   // Asks for messages when the queue is empty or half of the credit is free. After a release, it asks only for those who wait.
   pull() {
-    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null);
+    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null, this.#application.isCopy);
     const { queuedCount, unsettledCount, settlingCount, prefetches } = this.deliveries;
-    const wantedCount = prefetches ? Infinity : this.#waitingCount() - queuedCount;
+    const wantedCount = prefetches ? Infinity : this.#application.waitingCount() - queuedCount;
     const isHalfFree = unsettledCount <= this.#credit / 2;
     const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;
@@ -2755,8 +2758,10 @@ class GroupMember {
       if (terms && this.#settings.isShared && !(terms.traits & Trait.SHARED)) return resolve(lacksWorkQueues("a shared group"));
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait,
-          this.#events.waitingCount);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait, {
+          waitingCount: this.#events.waitingCount,
+          isCopy: (delivery) => this.#events.isWorkingOn(delivery.frame) || this.#unconfirmedAcks.has(delivery),
+        });
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;
@@ -2815,6 +2820,7 @@ class Consumer {
         if (!this.#hasHandler) this.#finish(message);
       },
       waitingCount: () => this.#waitingCount,
+      isWorkingOn: ({ partition, sequence }) => [...this.#current].some((each) => each.partition === partition && each.sequence === sequence),
       onFatal: (error) => this.#fail(error),
       onWaiting: (error) => client.warn(`${this.#description} cannot join and keeps trying: ${error}`),
     });

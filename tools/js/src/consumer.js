@@ -51,6 +51,7 @@ export class Consumer {
         if (!this.#hasHandler) this.#finish(message);
       },
       waitingCount: () => this.#waitingCount,
+      isWorkingOn: ({ partition, sequence }) => [...this.#current].some((each) => each.partition === partition && each.sequence === sequence),
       onFatal: (error) => this.#fail(error),
       onWaiting: (error) => client.warn(`${this.#description} cannot join and keeps trying: ${error}`),
     });

@@ -102,12 +102,16 @@ export class Deliveries {
   /**
    * Gives prefetched jobs that this worker does not get to back to the others.
    * @param {boolean} isPulling a waiting PULL would bring them back; the next renewal ends it
+   * @param {(delivery: Delivery) => boolean} isCopy such a job stays, or another worker would run it too
    */
-  releaseOverdue(isPulling) {
+  releaseOverdue(isPulling, isCopy) {
     if (this.#queue.length === 0 || !this.#isLongAgo(this.#queue[0].stagedAt)) return;
+    const jobs = this.#queue.filter((delivery) => !isCopy(delivery));
+    if (jobs.length === 0 || !this.#isLongAgo(jobs[0].stagedAt)) return;
     this.prefetches = false;
     if (isPulling) return;
-    for (const delivery of this.#queue.splice(0)) delivery.settled = this.#sendSettlement(delivery, releaseFrame(delivery.frame));
+    this.#queue = this.#queue.filter(isCopy);
+    for (const job of jobs) job.settled = this.#sendSettlement(job, releaseFrame(job.frame));
   }
 
   // Waits for the responses to the ACKs and NACKs sent so far.

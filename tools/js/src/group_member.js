@@ -18,6 +18,7 @@ const VERSION_RETRIES = 16; // a load balancer may choose an old node many times
  * @property {() => void} onChange the member has joined, its partitions have changed, or a message has arrived
  * @property {(message: Message) => void} onSettling the application has called ack or nack
  * @property {() => number} waitingCount how many handlers or loops wait for a message
+ * @property {(place: { partition: number, sequence: number }) => boolean} isWorkingOn a handler or a loop's body has this message
  * @property {(error: Error) => void} onWaiting a SUB was refused and will be repeated
  * @property {(error: import("./errors.js").MortarError) => void} onFatal
  */
@@ -186,8 +187,10 @@ export class GroupMember {
       if (terms && this.#settings.isShared && !(terms.traits & Trait.SHARED)) return resolve(lacksWorkQueues("a shared group"));
       if (terms && !this.#leavesForVersion2(connection, terms)) {
         // Here and not after an await, because NOTICEs may follow the response immediately.
-        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait,
-          this.#events.waitingCount);
+        this.#subscription = new Subscription(connection, terms, this.#settings, this.#assignment, this.#events.onFatal, this.#warnOfWait, {
+          waitingCount: this.#events.waitingCount,
+          isCopy: (delivery) => this.#events.isWorkingOn(delivery.frame) || this.#unconfirmedAcks.has(delivery),
+        });
         if (this.#isDraining) this.#subscription.drain();
         this.#subscription.pull();
         this.hasJoined = true;

@@ -17,13 +17,19 @@ const REVOKE_MARGIN_MS = 10000; // a REVOKE is confirmed so long before the brok
 /** @param {import("./errors.js").MortarError} error */
 export const endsConsumer = (error) => ["UNKNOWN_TOPIC", "GROUP_EXISTS_MISMATCH", "NOT_AUTHORIZED"].includes(error.name);
 
+/**
+ * @typedef {object} Application
+ * @property {() => number} waitingCount how many handlers or loops wait for a message
+ * @property {(delivery: import("./deliveries.js").Delivery) => boolean} isCopy it is working on this message, or has acknowledged it
+ */
+
 export class Subscription {
   #connection;
   #member;
   #terms;
   #credit;
   #releasesOverdue;
-  #waitingCount;
+  #application;
   #assignment;
   #onFatal;
   #onWaiting;
@@ -47,15 +53,15 @@ export class Subscription {
    * @param {import("./assignment.js").Assignment} assignment
    * @param {(error: import("./errors.js").MortarError) => void} onFatal
    * @param {(error: Error) => void} onWaiting
-   * @param {() => number} waitingCount how many handlers or loops wait for a message
+   * @param {Application} application
    */
-  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, waitingCount) {
+  constructor(connection, { member, renewal, traits }, settings, assignment, onFatal, onWaiting, application) {
     this.allowsDelays = (traits & Trait.DELAYS) !== 0;
     this.#connection = connection;
     this.#member = member;
     this.#credit = settings.credit;
     this.#releasesOverdue = settings.releasesOverdue && (traits & Trait.SHARED) !== 0;
-    this.#waitingCount = waitingCount;
+    this.#application = application;
     this.#assignment = assignment;
     this.#onFatal = onFatal;
     this.#onWaiting = onWaiting;
@@ -118,9 +124,9 @@ export class Subscription {
 
   // Asks for messages when the queue is empty or half of the credit is free. After a release, it asks only for those who wait.
   pull() {
-    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null);
+    if (this.#releasesOverdue) this.deliveries.releaseOverdue(this.#latestPull !== null, this.#application.isCopy);
     const { queuedCount, unsettledCount, settlingCount, prefetches } = this.deliveries;
-    const wantedCount = prefetches ? Infinity : this.#waitingCount() - queuedCount;
+    const wantedCount = prefetches ? Infinity : this.#application.waitingCount() - queuedCount;
     const isHalfFree = unsettledCount <= this.#credit / 2;
     const isFull = unsettledCount >= this.#credit || (queuedCount > 0 && !isHalfFree) || settlingCount >= SETTLING_COUNT_MAX;
     const receivedBefore = this.#receivedCount;

@@ -75,6 +75,27 @@ def lone_worker_takes_released_jobs_back_and_prefetches_again(world: World) -> N
     wait_until(lambda: world.fill(*["work 200"] * 4) or world.group()["in_flight"] > 2, "the worker prefetches again")
 
 
+@scenario(handler="handler", loop="loop")
+def worker_keeps_the_copy_of_a_job_that_outlasts_its_connection(world: World, style: str) -> None:
+    world.start()
+    world.client().call("configure_group", topic="t", group="g", settings={"mode": "shared", "lease.ms": "3000"})
+    world.fill("hold")
+    proxy = world.proxy()
+    busy = worker(world, proxy.address, style=style)
+    busy.expect_value("hold")
+    proxy.outage()
+    world.expect_members(0)
+    proxy.heal()
+    world.expect_group(in_flight=1)
+    world.fill("prefetched")
+    other = worker(world)
+    other.expect("message")
+    assert other.received() == ["prefetched"]
+    busy.call("release")
+    world.expect_group(acknowledged=2)
+    assert busy.received() + other.received() == ["hold", "prefetched"]
+
+
 @scenario()
 def worker_that_chose_its_credit_keeps_its_jobs(world: World) -> None:
     start_with_short_lease(world)

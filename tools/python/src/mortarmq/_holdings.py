@@ -80,6 +80,11 @@ class Holdings:
     def running(self, excluded: list[Taker]) -> list[Delivery]:
         return [delivery for taker, delivery in self._running.items() if taker not in excluded and is_alive(taker)]
 
+    def releasable(self) -> list[Delivery]:
+        """The queue without the copies, from a new connection, of messages whose handlers are running."""
+        running = {(each.message.partition, each.message.sequence) for each in self.running([])}
+        return [each for each in self.queue if (each.message.partition, each.message.sequence) not in running]
+
     def drop(self, partition: int, in_hand_too: bool) -> None:
         self.held = {place: each for place, each in self.held.items() if place[0] != partition or (each.is_in_hand and not in_hand_too)}
         self.queue = deque(delivery for delivery in self.queue if delivery.message.partition != partition)

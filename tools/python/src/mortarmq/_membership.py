@@ -128,11 +128,14 @@ class Membership:
             return
         if is_idle and len(self.holdings.held) == len(queue):
             return  # no job is in the way, and an application that polls rarely and without waiting would never find a message
+        jobs = self.holdings.releasable()
+        if not jobs or not self._loop.is_due(self._wait_end(jobs[0])):
+            return
         self._prefetches = False
         if self._pending_pulls:  # it would bring them back; the next renewal ends it
             return
-        while queue:
-            self._settle_queued(queue[0], "release")
+        for job in jobs:
+            self._settle_queued(job, "release")
 
     def on_finished(self, delivery: Delivery) -> None:
         self._prefetches = self._prefetches or self._loop.now < self._wait_end(delivery)
@@ -200,6 +203,7 @@ class Membership:
     def reset(self) -> None:
         self.subscription = None
         self.is_leaving = self._is_joining = False
+        self._prefetches = True
         self._pending_pulls = 0
         self._retry_at, self._first_delivery_id = 0.0, math.inf
         self._session = os.urandom(8)

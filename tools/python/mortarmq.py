@@ -3057,7 +3057,10 @@ class Membership:
             self._loop.tick_again()
 
     def release_overdue(self, is_idle: bool) -> None:
-        """Gives prefetched jobs that this worker does not get to back to the others. `is_idle`: the latest receive found nothing."""
+        """Gives prefetched jobs that this worker does not get to back to the others.
+
+        `is_idle`: the latest receive found nothing, or would not have waited.
+        """
         queue = self.holdings.queue
         if not (queue and self._options.releases_overdue and self.subscription and self.subscription.is_shared):
             return
@@ -3286,6 +3289,7 @@ class Membership:
 """A consumer as the application sees it: receiving, settling and closing. _membership.py talks to the broker."""
 
 import math
+import time
 from collections import deque
 
 
@@ -3297,6 +3301,7 @@ class Receiver:
 
     def __init__(self, taker: Taker, deadline: float, promise: Promise) -> None:
         self.taker, self.deadline, self.promise = taker, deadline, promise
+        self.may_wait = deadline > time.monotonic()
         self.delivery: Delivery | None = None
         self.change: Change | None = None
         # For Client.receive, whose None means that the leader had no message for this long.
@@ -3323,7 +3328,7 @@ class Member:
         self._group = Membership(loop, cluster, options, self._on_trouble)
         self.settler = self._group.settler
         self._receivers: deque[Receiver] = deque()
-        self._is_idle = False  # the latest receive has found nothing
+        self._is_idle = False  # the latest receive has found nothing, or would not have waited
         self._joining: list[tuple[float, Promise]] = []
         self._closes: list[CloseRequest] = []
         self._close_promises: list[Promise] = []
@@ -3432,7 +3437,7 @@ class Member:
         while self._receivers and self._group.holdings.queue and self._group.assignment.is_reported:
             receiver = self._receivers.popleft()
             receiver.delivery = delivery = self._group.holdings.hand_out(receiver.taker, self._loop.now)
-            self._is_idle = False
+            self._is_idle = not receiver.may_wait
             if not self._options.is_on_demand:
                 self._group.mark_in_progress(delivery)
             served.append((receiver, delivery.message))

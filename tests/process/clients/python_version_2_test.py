@@ -248,6 +248,18 @@ class Queues(BrokerTest):
                 self.assertIsNone(other.receive(2.5))
             self.assertEqual(poller.receive(0).text, "a")
 
+    def test_a_worker_whose_poll_did_not_wait_keeps_a_job_for_the_next(self) -> None:
+        self.client.configure_group("t", "ticking", {"mode": "shared", "lease.ms": "3000"})
+        self.fill("a", "b")
+        with self.client.consume("t", "ticking") as poller:
+            wait_until(lambda: self.broker.get("/stats?group=ticking")["groups"][0]["in_flight"] == 2, "it has both jobs")
+            polled = []
+            wait_until(lambda: polled.append(poller.receive(0)) or polled[-1], "a poll finds a job")
+            self.assertTrue(poller.ack(polled[-1]))
+            with self.client.consume("t", "ticking") as other:
+                self.assertIsNone(other.receive(2.5))
+            self.assertEqual(texts([polled[-1], poller.receive(0)]), ["a", "b"])
+
     def test_an_exit_in_any_handler_ends_run_and_the_consumer(self):
         def handle(_message):
             together.wait(60)

@@ -120,7 +120,10 @@ class Membership:
             self._loop.tick_again()
 
     def release_overdue(self, is_idle: bool) -> None:
-        """Gives prefetched jobs that this worker does not get to back to the others. `is_idle`: the latest receive found nothing."""
+        """Gives prefetched jobs that this worker does not get to back to the others.
+
+        `is_idle`: the latest receive found nothing, or would not have waited.
+        """
         queue = self.holdings.queue
         if not (queue and self._options.releases_overdue and self.subscription and self.subscription.is_shared):
             return

@@ -213,7 +213,6 @@ class Queues(BrokerTest):
         wire = importlib.import_module("mortarmq._wire")
         group = f"version-{version}"
         self.client.configure_group("t", group, {"mode": "shared", "max.attempts": "5"})
-        topic_id = next(self.client.read("t")).topic_id
         host, port = self.broker.address.rsplit(":", 1)
         with socket.create_connection((host, int(port)), timeout=60) as connection, connection.makefile("rb") as stream:
             def exchange(frame: bytes, wanted_op: int) -> bytes:
@@ -226,6 +225,7 @@ class Queues(BrokerTest):
                         return payload
 
             exchange(wire.encode_connect(version, b""), wire.OK)
+            topic_id = wire.decode_topic(exchange(wire.encode_declare("t", wire.DECLARE_LOOKUP), wire.OK)[5:]).topic_id
             subscription = wire.decode_subscription(exchange(wire.encode_sub(group, topic_id, "earliest", version), wire.OK)[5:])
             pull = wire.encode_pull(subscription, 1, 0, 5)
             confirmation = wire.decode_notice(exchange(b"", wire.NOTICE)).confirmation

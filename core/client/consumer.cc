@@ -39,6 +39,7 @@ void Consumer::start() {
 }
 
 Result<Message> Consumer::next(Fiber& fiber, MonoTime deadline) {
+    may_wait_ = deadline > env_.clock.now();
     while (!closing_) {
         while (!queue_.empty()) {
             Message message = std::move(queue_.front());
@@ -81,6 +82,7 @@ bool Consumer::hand_out(const Message& message) {
     sub_.held.set_stage(*delivery, Delivery::Stage::IN_HAND);
     delivery->staged_at = now;
     is_idle_ = false;
+    outlasting_.erase({message.partition, message.sequence});
     if (is_renewal_due(delivery->leased_at, now, sub_.lease))
         renew_lease(message.delivery_id, *delivery, now);
     ++stats_.handed_out;
@@ -108,8 +110,14 @@ void Consumer::on_up() {
 }
 
 void Consumer::on_down(const Error& why) {
-    const Subscription ended = std::exchange(sub_, {});
+    Subscription ended = std::exchange(sub_, {});
     queue_.clear();
+    if (options_.releases_overdue) {
+        for (const DeliveryId delivery_id : ended.held.in_hand()) {
+            const Delivery& delivery = *ended.held.find(delivery_id);
+            outlasting_.emplace(delivery.partition, delivery.sequence);
+        }
+    }
     const Error unknown = make_error(ErrorCode::CONNECTION_CLOSED, why.to_string());
     for (const Settlement& settlement : ended.batch)
         answer_waiter(settlement, unknown);

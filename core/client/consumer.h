@@ -310,6 +310,9 @@ class Consumer : private LinkHandler {
     std::uint64_t group_moved_in_session_ = 0;
     // The latest call of next has found nothing, and nothing was released since.
     bool is_idle_ = false;
+    bool may_wait_ = true;  // the latest call of next
+    // The application had these in hand when a session ended, so it may still be running them.
+    std::set<std::pair<PartitionIndex, Sequence>> outlasting_;
     std::size_t waiting_count_ = 0;      // fibers in next
     int subscribe_failure_count_ = 0;    // in a row
     std::optional<Error> join_refusal_;  // since the latest subscription

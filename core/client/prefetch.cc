@@ -19,15 +19,25 @@ bool Consumer::is_long_wait(MonoTime since) const {
 }
 
 void Consumer::release_overdue() {
-    if (!options_.releases_overdue || !is_shared() || queue_.empty() || closing_) return;
-    if (!is_long_wait(sub_.held.find(queue_.front().delivery_id)->staged_at)) return;
+    if (!options_.releases_overdue || !is_shared() || closing_) return;
+    // Another worker would run a job again that is still running here.
+    const auto is_releasable = [this](const Message& message) {
+        return !outlasting_.contains({message.partition, message.sequence});
+    };
+    const auto oldest = std::ranges::find_if(queue_, is_releasable);
+    if (oldest == queue_.end() || !is_long_wait(sub_.held.find(oldest->delivery_id)->staged_at))
+        return;
     // No job is in the way. An application that polls rarely and without waiting would never find a message.
-    if (is_idle_ && sub_.held.in_hand().empty()) return;
+    if ((is_idle_ || !may_wait_) && sub_.held.in_hand().empty()) return;
     sub_.is_on_demand = true;
     is_idle_ = false;
     // A waiting PULL would bring them back. The next renewal ends it.
     if (sub_.pending_pull_count > 0) return;
-    for (const Message& message : std::exchange(queue_, {})) {
+    for (Message& message : std::exchange(queue_, {})) {
+        if (!is_releasable(message)) {
+            queue_.push_back(std::move(message));
+            continue;
+        }
         sub_.held.set_stage(*sub_.held.find(message.delivery_id), Delivery::Stage::SETTLING);
         sub_.batch.push_back({.delivery_id = message.delivery_id,
                               .is_nack = true,

@@ -88,6 +88,7 @@ void Consumer::settle(const Message& message, Settlement settlement) {
     Delivery* delivery = find_held(message);
     // It comes again, or came already. An ack of it counts for that copy.
     if (delivery == nullptr) {
+        outlasting_.erase({message.partition, message.sequence});
         answer_waiter(
             settlement,
             make_error(ErrorCode::CONNECTION_CLOSED,

@@ -110,6 +110,7 @@ Result<void> Advancer::visit(Fiber& fiber, PartitionKey key, const TierPolicy& p
         const Sequence excess =
             is_lost ? state.uploaded_through
                     : std::min(uploader_.excess_through(key), state.uploaded_through);
+        if (policy.is_enabled && excess > log_start_after) confirmer_.doubt_if_old(key);
         const Sequence wanted = std::min(excess, confirmer_.confirmed_through(key));
         if (excess > std::max(wanted, log_start_after) &&
             ownership_.cover().covered_through(key) < state.index_last &&

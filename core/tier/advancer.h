@@ -18,7 +18,7 @@ namespace mortar {
 class Advancer {
   public:
     Advancer(TierParts& parts, ObjectOwnership& ownership, Uploader& uploader,
-             const ObjectConfirmer& confirmer, const ObjectDeleter& deleter)
+             ObjectConfirmer& confirmer, const ObjectDeleter& deleter)
         : parts_(parts),
           ownership_(ownership),
           uploader_(uploader),
@@ -56,7 +56,7 @@ class Advancer {
     TierParts& parts_;
     ObjectOwnership& ownership_;
     Uploader& uploader_;
-    const ObjectConfirmer& confirmer_;
+    ObjectConfirmer& confirmer_;
     const ObjectDeleter& deleter_;
     std::vector<Plan> plans_;
     std::vector<TopicId> marked_;

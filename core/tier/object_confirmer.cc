@@ -7,6 +7,7 @@
 #include "core/cold/object_index.h"
 #include "core/fiber/group.h"
 #include "core/tier/object_lookup.h"
+#include "core/tier/object_names.h"
 #include "core/tier/object_repair.h"
 
 namespace mortar {
@@ -106,6 +107,7 @@ Result<void> ObjectConfirmer::confirm(Fiber& fiber, PartitionKey source, Progres
             };
             has_repaired = !MORTAR_TRY(ask_until_answered(fiber, parts_, look_up));
             if (has_repaired) MORTAR_TRY(repair(fiber, source, object, progress));
+            progress.looked_at = std::min(progress.looked_at, parts_.env.clock.now());
             progress.place = object.place;
             progress.last = std::max(progress.last, object.last);
             progress.loss.clear();
@@ -121,7 +123,13 @@ Result<void> ObjectConfirmer::repair(Fiber& fiber, PartitionKey source, const In
     // An outdated copy may have taken the store's place since the claim was written.
     MORTAR_TRY(ownership_.check(fiber));
     if (!is_valid(progress) || !ownership_.may_upload()) return changed_meanwhile(source);
-    Result<void> sent = upload_again(fiber, parts_, source, object.place);
+    // In another cluster's directory, that cluster would take the object for an abandoned upload.
+    const std::optional<ObjectName> name = ObjectName::parse(object.name);
+    Result<void> sent = make_error(ErrorCode::OBJECT_MISSING,
+                                   "it belongs to the cluster from which this one was restored, "
+                                   "which must be gone or use another store before you adopt it");
+    if (!name || ownership_.owns(name->owner))
+        sent = upload_again(fiber, parts_, source, object.place);
     if (sent.ok()) {
         MORTAR_SOMETIMES(true, "object storage: a missing object is uploaded again");
         parts_.env.log.warn("object_uploaded_again", {{"object", object.name}});
@@ -149,6 +157,13 @@ Sequence ObjectConfirmer::confirmed_through(PartitionKey source) const {
 void ObjectConfirmer::doubt(PartitionKey source) {
     const auto found = progress_.find(source);
     if (found != progress_.end() && found->second.loss.empty()) found->second.is_doubted = true;
+}
+
+void ObjectConfirmer::doubt_if_old(PartitionKey source) {
+    const auto found = progress_.find(source);
+    if (found != progress_.end() &&
+        found->second.looked_at < parts_.env.clock.now() - parts_.options().ownership_interval)
+        doubt(source);
 }
 
 std::string ObjectConfirmer::loss() const {

@@ -5,6 +5,7 @@
 //            object is back, its messages are removed, or the operator accepts the loss.
 // Suspends:  run.
 // Invariant: an object is confirmed only by a request that was sent after a claim of this term that covers it was in the store.
+//            A confirmation lasts for one ownership interval.
 #pragma once
 
 #include <deque>
@@ -27,6 +28,8 @@ class ObjectConfirmer {
     Sequence confirmed_through(PartitionKey source) const;
     // The store has lost an object of that partition, so they are all looked up again.
     void doubt(PartitionKey source);
+    // Call it before records leave the disks, which may be days after their objects were looked up.
+    void doubt_if_old(PartitionKey source);
     // The objects that are in use now no longer hold a local start if they are lost.
     void accept_losses() { accepted_ = IndexEnds(parts_.catalog()); }
     // A sentence for the operator if a lost object holds a local start, or else empty.
@@ -37,6 +40,7 @@ class ObjectConfirmer {
         std::uint64_t generation = 0;  // of ClaimCover
         Sequence place = {};           // the last index record that is confirmed
         Sequence last = {};            // of its object
+        MonoTime looked_at = NEVER;    // when the first object was confirmed
         bool is_doubted = false;
         MonoTime retry_at = {};
         std::string loss = {};

@@ -185,7 +185,8 @@ Result<void> ObjectOwnership::follow_cluster_id(Fiber& fiber) {
 Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
     Fiber& fiber, const std::vector<ObjectOwner>& directories) {
     Listing listing;
-    std::optional<StoreClaim> latest = current_;
+    // A claim that this leader has committed but could not write says nothing about the store.
+    std::optional<StoreClaim> latest = current_ ? current_ : found_;
     if (!latest && !known().claims.empty()) latest = known().claims.back();
     for (const ObjectOwner& directory : directories) {
         ObjectPage page =
@@ -215,6 +216,7 @@ Result<ObjectOwnership::Listing> ObjectOwnership::list_claims(
         listing.lacks_current = listing.lacks_current || !has_current;
     }
     MORTAR_TRY(parts_.check_running());
+    if (listing.has_latest && !current_) found_ = latest;
     return listing;
 }
 
@@ -248,6 +250,7 @@ Result<void> ObjectOwnership::renew(Fiber& fiber, const Listing& listing) {
         cover_.suspend_until(deadline_after(
             parts_.env.clock, parts_.options().ownership_interval * UNANSWERED_INTERVALS));
     current_ = claim;
+    found_.reset();
     cover_.on_written(std::move(covered));
     const Result<void> removed = remove_all(fiber, replaced);
     return removed.is(ErrorCode::CANCELLED) ? removed : Result<void>();

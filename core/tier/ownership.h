@@ -68,8 +68,10 @@ class ObjectOwnership {
     TierParts& parts_;
     Mutex mutex_;
     std::optional<StoreClaim> current_;  // the last one that this leader wrote
-    MonoTime alone_since_ = NEVER;       // of its claims
-    MonoTime confirmed_at_;              // when the last listing without a rival began
+    std::optional<StoreClaim>
+        found_;                     // until then, its predecessor's last one, once that was listed
+    MonoTime alone_since_ = NEVER;  // of its claims
+    MonoTime confirmed_at_;         // when the last listing without a rival began
     ClaimCover cover_{parts_};
     OutdatedStoreCheck outdated_{parts_};
     std::string obstacle_;

@@ -36,6 +36,18 @@ TEST_F(Confirm, an_object_that_is_lost_before_its_records_leave_the_disks_is_upl
     cluster.expect_readable();
 }
 
+TEST_F(Confirm, an_object_is_looked_up_again_if_its_records_leave_the_disks_much_later) {
+    cluster.adjust = [](BrokerOptions& options) { options.tier.sweep_interval = seconds(3600); };
+    upload(600);
+    world.run_for(OWNERSHIP_INTERVAL * 10);
+    const std::string lost = objects().at(3).text();
+    bucket->remove(lost);
+    ASSERT_TRUE(cluster.configure(tiered()).ok());
+    ASSERT_TRUE(cluster.drain());
+    EXPECT_NE(bucket->find(lost), nullptr);
+    cluster.expect_readable();
+}
+
 TEST_F(Confirm, a_name_never_gets_other_bytes) {
     upload(600);
     const ObjectName lost = objects().at(3);
@@ -69,6 +81,25 @@ TEST_F(Confirm, the_rest_of_a_lost_object_stays_on_the_disks_until_the_loss_is_a
     ASSERT_TRUE(cluster.manage({wire::ManageAction::ADOPT_OBJECTS}).ok());
     EXPECT_TRUE(cluster.drain());
     EXPECT_EQ(report().find("adopt-objects"), std::string::npos);
+}
+
+TEST_F(Confirm, a_claim_that_could_not_be_written_does_not_make_the_store_outdated) {
+    begin();
+    cluster.publish(200);
+    ASSERT_TRUE(cluster.drain());
+    bucket->remove(objects().back().text());
+    const StoreOwnership before = cluster.catalog().store();
+    restart();
+    for (int ms = 0; ms < 10'000 && cluster.catalog().store().claims == before.claims; ++ms)
+        world.run_for(milliseconds(1));
+    cluster.set_outage(sim::StoreOutage::REFUSES);
+    world.run_for(seconds(2));
+    ASSERT_EQ(bucket->find(claim_name(before.owner, cluster.catalog().store().claims.back())),
+              nullptr);
+    cluster.set_outage(sim::StoreOutage::NONE);
+    cluster.publish(200);
+    EXPECT_TRUE(cluster.drain());
+    EXPECT_EQ(count_lines("object_store_outdated"), 0);
 }
 
 TEST_F(Confirm, a_new_leader_lists_the_objects_of_a_long_local_log) {

@@ -293,6 +293,27 @@ TEST_F(Copies, a_restored_cluster_deletes_only_its_own_objects) {
     cluster.expect_readable();
 }
 
+TEST_F(Copies, a_restored_cluster_repairs_an_inherited_object_only_once_it_has_adopted_it) {
+    ASSERT_TRUE(cluster.configure(tiered({{SETTING_LOCAL_RETENTION_BYTES, "100000000"}})).ok());
+    cluster.publish(300);
+    world.run_for(seconds(5));
+    copy.published = cluster.published;
+    restore();
+    cluster.kill(0);
+    const ObjectName lost = objects().back();
+    ASSERT_GT(lost.first, Sequence(300));
+    bucket->remove(lost.text());
+    copy.start_all();
+    ASSERT_TRUE(copy.configure(tiered()).ok());
+    world.run_for(seconds(30));
+    EXPECT_EQ(bucket->find(lost.text()), nullptr);
+    EXPECT_LT(copy.tier().local_after, lost.first);
+    EXPECT_NE(copy.status().leader->missing_object.find("restored"), std::string::npos);
+    adopt(copy);
+    ASSERT_TRUE(copy.drain());
+    copy.expect_readable();
+}
+
 TEST_F(Copies, a_restored_cluster_takes_over_the_objects_that_it_adopts) {
     restore();
     const std::size_t count = objects().size();

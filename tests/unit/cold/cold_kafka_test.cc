@@ -204,6 +204,7 @@ TEST_F(ColdKafka, a_new_leader_knows_the_epochs_and_times_of_cold_records) {
         pause(milliseconds(10));
         produce(1);
         wait_until_cold();
+        get_count = 0;  // The leader has looked each object up before it freed its disk.
         const OffsetForLeaderEpochRequest request{{{"t", {{0, NO_LEADER_EPOCH, first_epoch}}}}};
         const Position end =
             admin->call<OffsetForLeaderEpochResponse>(ApiKey::OFFSET_FOR_LEADER_EPOCH, request)

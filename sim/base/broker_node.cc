@@ -3,6 +3,7 @@
 #include "core/base/assert.h"
 #include "core/base/hash.h"
 #include "core/log/whole_file.h"
+#include "core/node/data_folder.h"
 #include "sim/base/format_plan.h"
 #include "sim/base/phases.h"
 
@@ -16,6 +17,12 @@ constexpr std::uint64_t SMALL_RESERVE_BYTES = 16u << 10;
 
 std::string address_of(const std::string& host, std::uint16_t port) {
     return host + ":" + std::to_string(port);
+}
+
+std::uint16_t stored_format(SimDisk& disk) {
+    const ByteVector text = disk.cached_read_part("identity", 0, 4096);
+    const Result<NodeIdentity> identity = parse_identity(as_string_view(text));
+    return identity.ok() ? identity->format : 1;
 }
 
 JournalOptions journal_options(const Params& params) {
@@ -248,6 +255,9 @@ void BrokerNode::start() {
     stopping = false;
     restart_asked = false;
     stopped.reset();
+    // An older release refuses a directory in a newer format, so the operator goes back to the newest.
+    if (peer_version < peer::version_of_format(stored_format(node_.disk())))
+        peer_version = peer::PEER_VERSION_MAX;
     running_peer_version_ = peer_version;
     BrokerOptions configured = options();
     if (configure) configure(configured);

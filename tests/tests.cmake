@@ -55,13 +55,17 @@ foreach(part ${UNIT_PARTS})
   add_executable(unit_${part} EXCLUDE_FROM_ALL)
   target_link_libraries(unit_${part} PRIVATE tests_${part})
 endforeach()
-gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 120 PROPERTIES TIMEOUT 300 LABELS asan)
+# AddressSanitizer looks for uses of a stack after a return by mapping a second stack for each fiber, which makes a simulated run
+# over three times slower. Only the tests of real processes do so, unless ASAN_OPTIONS turns it on for all.
+set(SIMULATED_ENVIRONMENT ENVIRONMENT_MODIFICATION ASAN_OPTIONS=string_prepend:detect_stack_use_after_return=0:)
+gtest_discover_tests(unit_tests DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 120 PROPERTIES TIMEOUT 300 LABELS asan ${SIMULATED_ENVIRONMENT})
 # The storage tests that do not depend on byte offsets, again with records of many sequences (tests/unit/log/mixed_spans.h).
 string(JOIN : MIXED_SPAN_TESTS JournaledLogs.* KilledLog.* */SplitLog.* Truncation.* BlockLayout.*
   Recovery.what_was_* Recovery.what_is_* Recovery.a_power_* Recovery.a_killed_* Recovery.*bad_l* Recovery.*later_batch*
   PartitionLogCut.leaves_* PartitionLogCut.takes_records_* PartitionLogCut.of_what_* PartitionLogCut.a_failed_*)
 add_test(NAME storage_with_mixed_spans COMMAND unit_tests --gtest_filter=${MIXED_SPAN_TESTS})
-set_tests_properties(storage_with_mixed_spans PROPERTIES ENVIRONMENT MORTAR_TEST_MIXED_SPANS=1 TIMEOUT 600 LABELS asan)
+set_tests_properties(storage_with_mixed_spans PROPERTIES ENVIRONMENT MORTAR_TEST_MIXED_SPANS=1 TIMEOUT 600 LABELS asan
+  ${SIMULATED_ENVIRONMENT})
 
 include(tests/process/process.cmake OPTIONAL)
 include(tests/disk_model/disk_model.cmake)

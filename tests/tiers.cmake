@@ -26,6 +26,9 @@ mortar_label(asan
   "sim[.].*"
   "process.kafka_(smoke|fetch|committed_reading|compaction|transactions|frozen_transactions)"
   "process.(ContractCodes|HostileClients|QuorumLevels|Refusals|Shutdown|hostile_web|killround.*)")
+set(SIMULATED_TESTS ${REGISTERED_TESTS})
+list(FILTER SIMULATED_TESTS INCLUDE REGEX "^(sim[.].*|process[.]determinism)$")
+set_tests_properties(${SIMULATED_TESTS} PROPERTIES ${SIMULATED_ENVIRONMENT})
 add_custom_target(asan_tests)
 add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mortarmq-dump mqtt-bridge store_driver)
 

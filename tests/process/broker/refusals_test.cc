@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <csignal>
@@ -189,7 +190,12 @@ TEST_F(Refusals, a_folder_that_cannot_be_written) {
 
 TEST_F(Refusals, a_folder_that_another_broker_uses) {
     Broker first(data_dir);
+    // It keeps its lock, but no longer writes spare files into the folder that is compared.
+    first.program().signal(SIGSTOP);
+    siginfo_t stopped{};
+    ASSERT_EQ(::waitid(P_PID, static_cast<id_t>(first.program().pid()), &stopped, WSTOPPED), 0);
     expect_refused(with_keys(""), EXIT_ENVIRONMENT, {data_dir, "another process uses it", "stop"});
+    first.program().signal(SIGCONT);
     EXPECT_TRUE(first.is_healthy());
 }
 

@@ -106,10 +106,14 @@ TEST_F(Audit, a_store_that_goes_back_in_time_under_its_leader_frees_nothing) {
 }
 
 TEST_F(Audit, a_store_that_loses_its_claim_is_asked_for_every_local_object_again) {
-    cluster.adjust = [](BrokerOptions& options) { options.tier.sweep_interval = seconds(3600); };
+    // Neither an audit nor the age of a look-up makes the leader ask.
+    cluster.adjust = [](BrokerOptions& options) {
+        options.tier.sweep_interval = options.tier.ownership_interval = seconds(3600);
+    };
     const auto copy = make_outdated_copy({{SETTING_REMOTE_ENABLE, "true"}});
     *bucket = *copy;
-    world.run_for(OWNERSHIP_INTERVAL * 2);
+    cluster.publish(400);
+    world.run_for(seconds(5));
     ASSERT_TRUE(cluster.configure(tiered()).ok());
     ASSERT_TRUE(cluster.drain());
     cluster.expect_readable();

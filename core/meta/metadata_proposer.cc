@@ -12,6 +12,10 @@ namespace {
 constexpr std::size_t PROPOSAL_WINDOW_MAX = 256;
 // The window shrinks when commits take longer, so that slow disks do not make a whole window miss its deadline.
 constexpr Duration PIPELINED_COMMIT_TARGET = METADATA_COMMIT_TIMEOUT / 4;
+// Under overload a commit waits behind up to a second of records, alone or not. With one commit at a time, retention, compaction and
+// uploads would then keep every client's change waiting past its deadline. So a small window stays open while it adds little delay.
+constexpr std::size_t SLOW_WINDOW_MAX = 8;
+constexpr Duration SLOW_COMMIT_MAX = METADATA_COMMIT_TIMEOUT * 2 / 3;
 constexpr Duration SPACE_CHECK_LIFETIME = milliseconds(100);
 
 // The storage format and the rights of clients are always read from the committed catalog, so nothing may be decided while a
@@ -92,7 +96,8 @@ Result<MutationId> MetadataProposer::append_and_commit(Fiber& fiber, const Confl
     std::optional<Mutex::Guard> turn(MORTAR_TRY(lock_in_time(fiber, turn_)));
     MORTAR_TRY(wait_for_place(fiber, term, conflicts));
     MutationId mutation_id;
-    if (in_flight_count() == 0) {
+    const bool is_first = in_flight_count() == 0;
+    if (is_first) {
         mutation_id = MORTAR_TRY(append(fiber, term, make));
     } else if (Result<MutationBody> body = make_valid(make); body.ok()) {
         mutation_id = publish(next_record(std::move(body).value()));
@@ -106,7 +111,10 @@ Result<MutationId> MetadataProposer::append_and_commit(Fiber& fiber, const Confl
     Result<MutationId> committed = wait_committed(fiber, term, mutation_id);
     if (term != term_) return committed;
     if (!committed.ok()) barrier_ = std::max(barrier_, sequence_of(mutation_id));
-    adapt_window(committed.ok() ? env_.clock.now() - appended_at : METADATA_COMMIT_TIMEOUT);
+    const Duration commit_time =
+        committed.ok() ? env_.clock.now() - appended_at : METADATA_COMMIT_TIMEOUT;
+    if (is_first) first_commit_time_ = commit_time;
+    adapt_window(commit_time);
     return committed;
 }
 
@@ -142,9 +150,15 @@ const Catalog& MetadataProposer::projected() {
 
 // As in TCP's slow start, it doubles with each round trip, and only while it is used.
 void MetadataProposer::adapt_window(Duration commit_time) {
+    std::size_t window_max = PROPOSAL_WINDOW_MAX;
     if (commit_time > PIPELINED_COMMIT_TARGET) {
+        const bool is_harmless =
+            commit_time <= std::min(first_commit_time_ * 3 / 2, SLOW_COMMIT_MAX);
+        window_max = is_harmless ? SLOW_WINDOW_MAX : 0;
+    }
+    if (window_ > window_max) {
         window_ = (window_ + 1) / 2;
-    } else if (window_ < std::min(2 * proposal_count_, PROPOSAL_WINDOW_MAX)) {
+    } else if (window_ < std::min(2 * proposal_count_, window_max)) {
         ++window_;
     }
 }

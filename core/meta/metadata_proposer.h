@@ -75,6 +75,7 @@ class MetadataProposer {
     std::optional<Catalog> projected_;  // as of the end of the log
     std::size_t proposal_count_ = 0;    // waiting or in flight
     std::size_t window_ = 1;
+    Duration first_commit_time_{};  // of the latest mutation that had none in flight before it
     MonoTime has_space_until_{};
     MonoTime committed_at_{};
 };

@@ -158,10 +158,20 @@ TEST_F(MetadataProposerTest, waits_for_a_change_whose_outcome_is_unknown) {
 TEST_F(MetadataProposerTest, closes_its_window_when_commits_are_slow) {
     join_all();
     EXPECT_EQ(uncommitted(), log->proposal_window());
-    world.run_for(seconds(1));
+    world.run_for(milliseconds(1500));
     commit();
     EXPECT_GT(uncommitted(), 0u);
     EXPECT_EQ(log->proposal_window(), 1u);
+}
+
+TEST_F(MetadataProposerTest, keeps_a_small_window_while_a_commit_is_as_slow_by_itself) {
+    join_all();
+    for (int round = 0; round < 3; ++round) {
+        world.run_for(milliseconds(900));
+        commit();
+        EXPECT_GT(uncommitted(), 3u);
+        EXPECT_LE(log->proposal_window(), 8u);
+    }
 }
 
 TEST_F(MetadataProposerTest, a_join_on_a_full_disk_waits_for_the_one_in_flight) {

@@ -88,6 +88,20 @@ TEST_F(Sweep, takes_the_objects_of_other_terms_after_the_delay_and_spares_other_
     EXPECT_TRUE(std::ranges::all_of(spared, exists));
 }
 
+TEST_F(Sweep, reaches_an_abandoned_object_behind_a_page_of_other_names) {
+    begin();
+    cluster.publish(200);
+    ASSERT_TRUE(cluster.drain());
+    const std::string first = objects().front().text();
+    ObjectName name = objects().back();
+    name.term = ~name.term;
+    for (int i = 0; i < 1200; ++i)
+        bucket->put(first + ".copy" + std::to_string(i), std::make_shared<const ByteVector>(1));
+    const std::string abandoned = plant(name);
+    ASSERT_GT(abandoned, first + ".copz");
+    EXPECT_TRUE(run_until([&] { return bucket->find(abandoned) == nullptr; }));
+}
+
 TEST_F(Sweep, the_claims_of_earlier_leaders_are_no_contest) {
     begin();
     for (std::size_t i = 0; i < STORE_CLAIM_COUNT_MAX + 2; ++i) {

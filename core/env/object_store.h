@@ -4,7 +4,7 @@
 //           caller died may still create the whole object, at any later time. It never creates a part of one.
 // Errors:   STORE_UNAVAILABLE (no connection, throttling, a server error, or the deadline passed), PERMISSION_DENIED,
 //           INVALID_CONFIG (no such bucket or directory), OBJECT_MISSING, OBJECT_CORRUPT (it ends before the range), CANCELLED.
-//           The detail names the object and the store's reason, and holds no secret. Each call is one request: callers retry.
+//           The detail names the object and the store's reason, and holds no secret. Callers retry what has failed.
 // Suspends: every call that takes Fiber&, until its deadline at most. A cancel ends the wait. The event loop never blocks.
 #pragma once
 

@@ -5,7 +5,7 @@
 //            object is back, its messages are removed, or the operator accepts the loss.
 // Suspends:  run.
 // Invariant: an object is confirmed only by a request that was sent after a claim of this term that covers it was in the store.
-//            A confirmation lasts for one ownership interval.
+//            A confirmation lasts for one ownership interval, except in a partition that a lost object holds.
 #pragma once
 
 #include <deque>

@@ -54,10 +54,8 @@ Result<void> OutdatedStoreCheck::check(Fiber& fiber, PartitionKey key,
     const std::string finding =
         parts_.store().location() + " lacks the cluster's latest claim and the object " + name +
         ", so it is an outdated copy, or an earlier leader has used another copy; nothing is "
-        "uploaded and nothing leaves the disks until you "
-        "correct object_store on every node, copy the rest, or accept the loss with mortarmq "
-        "cluster "
-        "adopt-objects";
+        "uploaded and nothing leaves the disks until you correct object_store on every node, "
+        "copy the rest, or accept the loss with mortarmq cluster adopt-objects";
     if (std::exchange(finding_, finding) != finding)
         parts_.env.log.error("object_store_outdated", {{"reason", finding}});
     return make_error(ErrorCode::OBJECT_MISSING, finding);

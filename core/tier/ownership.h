@@ -68,8 +68,8 @@ class ObjectOwnership {
     TierParts& parts_;
     Mutex mutex_;
     std::optional<StoreClaim> current_;  // the last one that this leader wrote
-    std::optional<StoreClaim>
-        found_;                     // until then, its predecessor's last one, once that was listed
+    // Until it has written one: the last claim of the leader before it, once a listing has had that.
+    std::optional<StoreClaim> found_;
     MonoTime alone_since_ = NEVER;  // of its claims
     MonoTime confirmed_at_;         // when the last listing without a rival began
     ClaimCover cover_{parts_};

@@ -27,7 +27,8 @@ GroupCoordinator::GroupCoordinator(const Parts& parts, bool has_peers, std::size
       observer_(parts.observer),
       has_peers_(has_peers),
       members_max_(members_max),
-      gathering_(timers_, [this] { end_gathering(); }) {}
+      gathering_(timers_, [this] { end_gathering(); }),
+      reservation_timer_(timers_, [this] { expire_reservations(); }) {}
 
 void GroupCoordinator::restore_group(const ConsumerGroup& group) {
     MORTAR_ASSERT(!groups_.contains(group.group_id));
@@ -64,7 +65,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
                              sub.topic_id,
                              sub.start_policy,
                              {sub.credit_count, sub.credit_bytes, has_chosen_credit},
-                             deadline_after(env_.clock, JOIN_WAIT_MAX),
+                             reply,
                              wants_shared};
     const bool renews = (sub.flags & wire::SUB_FLAG_RENEW) != 0;
     const bool wants_properties = (sub.flags & wire::SUB_FLAG_PROPERTIES) != 0;
@@ -82,12 +83,6 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
     if (session->is_closed()) {
         MORTAR_SOMETIMES(true, "connection closed while its SUB was committed");
         return end_member(*consumer, EndReason::CLOSED);
-    }
-    // Answered "outcome unknown" meanwhile: nobody knows the member, and the SUB that is sent again
-    // must find the group free.
-    if (!reply.is_awaited()) {
-        MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
-        return end_member(*consumer, EndReason::LEFT);
     }
     consumer->set_wants_properties(wants_properties);
     const wire::SubTerms terms{
@@ -125,11 +120,16 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     const std::shared_ptr<LiveGroup> state = open_group(*found);
     MORTAR_TRY(check_group(*state));
     MORTAR_TRY(check_assignment_count(*state, *found));
-    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, request.proposed_by));
+    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, *subscriptions));
     // From here to the answer nothing suspends.
     MORTAR_TRY(check_group(*state));
     const ConsumerGroup* group = metadata_.catalog().find_group(state->group_id);
     MORTAR_ASSERT(group != nullptr);
+    if (!request.reply.is_awaited() && !subscriptions->is_closed()) {
+        MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
+        reserve(state, member_id);
+        return make_error(ErrorCode::READ_ONLY_DEGRADED, "not confirmed in time: retry");
+    }
     // The mode may have changed before the join was committed.
     const Result<void> mode = check_mode(*group, request);
     const Result<SubscriptionId> subscription_id =

@@ -36,8 +36,8 @@ class PartitionTable;
 inline constexpr std::size_t SUBSCRIPTION_COUNT_MAX = 65'535;  // a node; 0 is never given
 // Contract R2: every request is answered in 2 s; before the session does that by its clock.
 inline constexpr Duration LEAVE_WAIT_MAX = milliseconds(1'900);
-// A SUB that has waited this long for the metadata log is refused, because its commit might come after its client has given up.
-inline constexpr Duration JOIN_WAIT_MAX = milliseconds(1'500);
+// How long a member whose SUB timed out waits for a retry. The client libraries pause for at most 2 s before they retry.
+inline constexpr Duration RESERVATION_MAX = seconds(5);
 inline constexpr Duration CHANGE_RETRY_DELAY = seconds(1);
 // Contract G6: so long a new leader waits for as many members as a group had.
 inline constexpr Duration GATHERING_MAX = seconds(2);
@@ -131,6 +131,7 @@ class GroupCoordinator {
         std::map<PartitionIndex, OwnershipEpoch> released;
         std::shared_ptr<JoinBatch> open_batch;  // waits for the metadata log, and takes more SUBs
         std::set<MemberId> arriving;            // committed in a batch; their SUBs have yet to run
+        std::set<MemberId> reserved;  // committed after their SUBs timed out; later SUBs take them
         // Held from a proposal to its commit, because the next change is made from the fields above, which follow the commit.
         Mutex turn;
         bool is_removed = false;
@@ -144,7 +145,7 @@ class GroupCoordinator {
         TopicId topic_id;
         wire::StartPolicy start_policy;
         Listener::Credit credit;
-        MonoTime proposed_by;
+        const Reply& reply;
         bool wants_shared = false;
     };
 
@@ -174,10 +175,13 @@ class GroupCoordinator {
     static Result<void> check_assignment_count(const LiveGroup& group, const ConsumerGroup& state);
     Result<std::size_t> free_places(const LiveGroup& group, const Catalog& catalog) const;
     Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group,
-                                 MonoTime proposed_by);
-    Result<MemberId> join_alone(Fiber& fiber, LiveGroup& group, MonoTime proposed_by);
+                                 const SessionSubscriptions& session);
+    Result<MemberId> join_alone(Fiber& fiber, LiveGroup& group,
+                                const SessionSubscriptions& session);
     Result<MemberId> join_together(Fiber& fiber, LiveGroup& group);
     void commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch);
+    void reserve(const std::shared_ptr<LiveGroup>& group, MemberId member_id);
+    void expire_reservations();
 
     // rebalance.cc
     static std::vector<MemberId> members_of(const LiveGroup& group);
@@ -216,6 +220,13 @@ class GroupCoordinator {
     std::size_t change_fiber_count_ = 0;
     std::size_t changing_count_ = 0;  // of them, those that have taken a group
     Timer gathering_;
+    struct Reservation {
+        std::shared_ptr<LiveGroup> group;
+        MemberId member_id;
+        MonoTime until;
+    };
+    std::deque<Reservation> reservations_;  // oldest first, including those that were taken
+    Timer reservation_timer_;
     std::set<SubscriptionId> subscription_ids_;
     SubscriptionId last_subscription_id_;
     SessionSubscriptions::Id last_session_id_ = 0;

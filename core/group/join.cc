@@ -1,6 +1,8 @@
 // How a SUB becomes a member in the catalog, and the limit on members.
 // A group has one mutation in flight at a time, which is too slow for a thousand SUBs after a failover. In a large group,
 // the SUBs that arrive while one waits for the log therefore share its mutation.
+// A SUB times out after 2 s, which may be less than the log needs for the changes ahead of it. Its join then keeps its place in the
+// queue, and the member is reserved for the client's retry. So a consumer joins however long that queue is.
 #include <algorithm>
 #include <string>
 
@@ -8,12 +10,6 @@
 #include "core/group/coordinator.h"
 
 namespace mortar {
-namespace {
-
-// How much longer a commit may take behind those of other groups, before the metadata log's window shrinks.
-constexpr Duration PIPELINE_DELAY_MAX = milliseconds(500);
-
-}  // namespace
 
 struct GroupCoordinator::JoinBatch {
     std::size_t count = 0;
@@ -57,14 +53,18 @@ Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group,
 
 Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
                                                const std::shared_ptr<LiveGroup>& group,
-                                               MonoTime proposed_by) {
+                                               const SessionSubscriptions& session) {
     const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
     while (group->consumers.size() < members_max()) {
+        if (!group->reserved.empty()) {
+            MORTAR_SOMETIMES(true, "SUB takes a member that was committed too late for another");
+            return group->reserved.extract(group->reserved.begin()).value();
+        }
         ++group->joining_count;
         const bool is_large = std::min(group->consumers.size() + group->joining_count,
                                        members_max()) > FORMAT_1_MEMBER_COUNT_MAX;
         Result<MemberId> joined =
-            is_large ? join_together(fiber, *group) : join_alone(fiber, *group, proposed_by);
+            is_large ? join_together(fiber, *group) : join_alone(fiber, *group, session);
         --group->joining_count;
         if (joined.ok()) return joined;
         // It may be committed yet, and others may have left the assignment to this one.
@@ -82,15 +82,12 @@ Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
 }
 
 Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, LiveGroup& group,
-                                              MonoTime proposed_by) {
+                                              const SessionSubscriptions& session) {
     const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
         MORTAR_TRY(free_places(group, catalog));
-        // A member that nobody awaits costs a second mutation, and its SUB queues again.
-        const Duration queueing = metadata_.is_all_applied() ? Duration() : PIPELINE_DELAY_MAX;
-        if (env_.clock.now() + queueing > proposed_by) {
-            MORTAR_SOMETIMES(true, "SUB is refused after a long wait for the metadata log");
-            return make_error(ErrorCode::METADATA_READ_ONLY, "the metadata log is busy: retry");
-        }
+        // A member without a connection would cost a second mutation.
+        if (session.is_closed())
+            return make_error(ErrorCode::METADATA_READ_ONLY, "the connection has closed");
         return make_join(group, catalog);
     };
     return joined_member_id(MORTAR_TRY(propose(fiber, group, make)), 0);
@@ -132,6 +129,23 @@ void GroupCoordinator::commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& b
         group.arriving.insert(joined_member_id(*outcome, i));
     batch.outcome = std::move(outcome);
     batch.done.notify_all();
+}
+
+void GroupCoordinator::reserve(const std::shared_ptr<LiveGroup>& group, MemberId member_id) {
+    group->reserved.insert(member_id);
+    reservations_.push_back({group, member_id, deadline_after(env_.clock, RESERVATION_MAX)});
+    reservation_timer_.arm(reservations_.front().until);
+    // The other members keep the partitions that the join has assigned to this one.
+    queue_change(group);
+}
+
+void GroupCoordinator::expire_reservations() {
+    while (!reservations_.empty() && reservations_.front().until <= env_.clock.now()) {
+        const Reservation expired = std::move(reservations_.front());
+        reservations_.pop_front();
+        if (expired.group->reserved.erase(expired.member_id) > 0) queue_change(expired.group);
+    }
+    if (!reservations_.empty()) reservation_timer_.arm(reservations_.front().until);
 }
 
 }  // namespace mortar

@@ -74,16 +74,19 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
     // Who has no subscription here is gone: it left, or it belonged to an earlier term, or its SUB failed after all.
     std::vector<MemberId> gone;
     for (const auto& [member_id, member] : state->members) {
-        if (!group.consumers.contains(member_id) && !group.arriving.contains(member_id))
+        if (!group.consumers.contains(member_id) && !group.arriving.contains(member_id) &&
+            !group.reserved.contains(member_id))
             gone.push_back(member_id);
     }
     const std::vector<MemberId> previous = targets_of(*state);
     std::vector<MemberId> targets = previous;
+    const bool awaits_member =
+        group.joining_count > 0 || (group.consumers.empty() && !group.reserved.empty());
     if (group.consumers.size() < group.awaited_count) {
         for (MemberId& target : targets) {
             if (!group.consumers.contains(target)) target = NO_MEMBER;
         }
-    } else if (!state->is_shared() && (!gone.empty() || group.joining_count == 0)) {
+    } else if (!state->is_shared() && (!gone.empty() || !awaits_member)) {
         targets = assign_within(members_of(group), limits_of(group), previous);
     }
     if (!gone.empty())
@@ -169,9 +172,11 @@ void GroupCoordinator::carry_out(const std::shared_ptr<LiveGroup>& group) {
         if (is_released(*group, partition, ownership)) continue;
         group->released.erase(partition);
         const auto owner = group->consumers.find(ownership.owner);
-        if (owner == group->consumers.end()) continue;  // nobody, or one who is about to leave
-        GroupMember& member = *owner->second;
         const bool stays = ownership.target == ownership.owner;
+        if (!stays && group->reserved.contains(ownership.owner))
+            group->released.emplace(partition, ownership.ownership_epoch);
+        if (owner == group->consumers.end()) continue;  // nobody, reserved, or about to leave
+        GroupMember& member = *owner->second;
         if (member.ownership().is_held(partition)) {
             if (!stays && !member.ownership().is_revoked(partition))
                 send_notice(member, *state, partition, wire::NoticeKind::REVOKE);

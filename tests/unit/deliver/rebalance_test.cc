@@ -93,6 +93,25 @@ TEST(Contract, G5_a_partition_moves_once_its_owner_has_let_go_of_it) {
 }
 
 // covers REB-08
+TEST(LateJoin, leaves_the_partitions_to_the_others_and_ends_unless_it_is_retried) {
+    DeliveryBench bench(2);
+    Team team(bench);
+    Member& first = team.add();
+    team.run_for(milliseconds(50));
+    auto& late = bench.connect();
+    late.sub("g", testing::TOPIC);
+    late.expire_sub();
+    team.run_for(milliseconds(50));
+    bench.publish_many(1, 0);
+    bench.publish_many(1, 1);
+    team.run_for(milliseconds(200));
+    EXPECT_EQ(first.got.size(), 2u);
+    const ConsumerGroup& group = bench.metadata().catalog().groups().begin()->second;
+    EXPECT_EQ(group.members.size(), 2u);
+    team.run_for(RESERVATION_MAX);
+    EXPECT_EQ(group.members.size(), 1u);
+}
+
 TEST(Delivery, moves_only_what_balance_needs_and_tells_nobody_else) {
     DeliveryBench bench(120);
     Team team(bench);

@@ -24,10 +24,13 @@ TEST(Contract, R2_a_sub_that_the_clock_has_answered_leaves_its_group_free) {
     bench.run_for(milliseconds(50));
     ASSERT_EQ(late.got.size(), 1u);  // and no NOTICE behind it
     EXPECT_EQ(late.got.front().op, wire::Op::ERR);
-    EXPECT_EQ(bench.metadata().catalog().groups().begin()->second.members.size(), 0u);
+    const MutationId joined = bench.metadata().catalog().last_mutation();
     Reader again(bench, "g");
     bench.publish_many(1);
     EXPECT_EQ(again.pull().size(), 1u);
+    bench.run_for(RESERVATION_MAX);
+    EXPECT_EQ(bench.metadata().catalog().groups().begin()->second.members.size(), 1u);
+    EXPECT_EQ(bench.metadata().catalog().last_mutation(), joined);
 }
 
 TEST(Contract, G2_latest_begins_behind_what_was_answered_before) {

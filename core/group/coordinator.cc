@@ -65,7 +65,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
                              sub.topic_id,
                              sub.start_policy,
                              {sub.credit_count, sub.credit_bytes, has_chosen_credit},
-                             reply,
+                             deadline_after(env_.clock, LEAVE_WAIT_MAX),
                              wants_shared};
     const bool renews = (sub.flags & wire::SUB_FLAG_RENEW) != 0;
     const bool wants_properties = (sub.flags & wire::SUB_FLAG_PROPERTIES) != 0;
@@ -73,7 +73,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
         return reply.error(make_error(ErrorCode::UNKNOWN_PARTITION,
                                       "SUB takes partition 0xFFFF: the group assigns"));
     const MutationId before = metadata_.catalog().last_mutation();
-    const Result<std::shared_ptr<GroupMember>> joined = join(fiber, session, request);
+    const Result<std::shared_ptr<GroupMember>> joined = join(fiber, session, request, reply);
     if (joined.is(ErrorCode::CANCELLED)) return;  // the node stops
     if (joined.is(ErrorCode::UNKNOWN_TOPIC) && was_created_since(request, before))
         return reply.error(
@@ -97,7 +97,7 @@ void GroupCoordinator::handle_sub(Fiber& fiber, std::shared_ptr<SessionSubscript
 
 Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     Fiber& fiber, const std::shared_ptr<SessionSubscriptions>& subscriptions,
-    const SubRequest& request) {
+    const SubRequest& request, const Reply& reply) {
     // A topic that cannot be known must not look like one that does not exist.
     if (metadata_.is_quarantined()) return make_error(ErrorCode::METADATA_QUARANTINED);
     MORTAR_TRY(check_group_name(request.group));
@@ -120,12 +120,13 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     const std::shared_ptr<LiveGroup> state = open_group(*found);
     MORTAR_TRY(check_group(*state));
     MORTAR_TRY(check_assignment_count(*state, *found));
-    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, *subscriptions));
+    const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, request.overdue_at));
     // From here to the answer nothing suspends.
     MORTAR_TRY(check_group(*state));
     const ConsumerGroup* group = metadata_.catalog().find_group(state->group_id);
     MORTAR_ASSERT(group != nullptr);
-    if (!request.reply.is_awaited() && !subscriptions->is_closed()) {
+    // After repeated timeouts, a client retries on a new connection.
+    if (subscriptions->is_closed() ? env_.clock.now() >= request.overdue_at : !reply.is_awaited()) {
         MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
         reserve(state, member_id);
         return make_error(ErrorCode::READ_ONLY_DEGRADED, "not confirmed in time: retry");

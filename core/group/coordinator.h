@@ -136,7 +136,8 @@ class GroupCoordinator {
         Mutex turn;
         bool is_removed = false;
         bool is_change_queued = false;  // or under way
-        std::size_t joining_count = 0;  // MemberJoined proposed
+        // For each join that is proposed, the time at which its SUB is about to time out.
+        std::multiset<MonoTime> joining;
         std::size_t awaited_count = 0;  // with fewer members nothing is assigned
         Event changed;                  // a change was committed, or something above changed
     };
@@ -145,14 +146,14 @@ class GroupCoordinator {
         TopicId topic_id;
         wire::StartPolicy start_policy;
         Listener::Credit credit;
-        const Reply& reply;
+        MonoTime overdue_at;
         bool wants_shared = false;
     };
 
     // coordinator.cc
     Result<std::shared_ptr<GroupMember>> join(
         Fiber& fiber, const std::shared_ptr<SessionSubscriptions>& subscriptions,
-        const SubRequest& request);
+        const SubRequest& request, const Reply& reply);
     Result<void> wait_ends_committed(Fiber& fiber, TopicId topic_id);
     Result<void> create_group(Fiber& fiber, const SubRequest& request);
     Result<MutationBody> make_group(const Catalog& catalog, const SubRequest& request);
@@ -175,9 +176,9 @@ class GroupCoordinator {
     static Result<void> check_assignment_count(const LiveGroup& group, const ConsumerGroup& state);
     Result<std::size_t> free_places(const LiveGroup& group, const Catalog& catalog) const;
     Result<MemberId> commit_join(Fiber& fiber, const std::shared_ptr<LiveGroup>& group,
-                                 const SessionSubscriptions& session);
-    Result<MemberId> join_alone(Fiber& fiber, LiveGroup& group,
-                                const SessionSubscriptions& session);
+                                 MonoTime overdue_at);
+    Result<MemberId> propose_join(Fiber& fiber, LiveGroup& group, MonoTime overdue_at);
+    Result<MemberId> join_alone(Fiber& fiber, LiveGroup& group);
     Result<MemberId> join_together(Fiber& fiber, LiveGroup& group);
     void commit_batch(Fiber& fiber, LiveGroup& group, JoinBatch& batch);
     void reserve(const std::shared_ptr<LiveGroup>& group, MemberId member_id);

@@ -2,7 +2,7 @@
 // A group has one mutation in flight at a time, which is too slow for a thousand SUBs after a failover. In a large group,
 // the SUBs that arrive while one waits for the log therefore share its mutation.
 // A SUB times out after 2 s, which may be less than the log needs for the changes ahead of it. Its join then keeps its place in the
-// queue, and the member is reserved for the client's retry. So a consumer joins however long that queue is.
+// queue, and the member is reserved for the client's retry. The retry may come on another connection.
 #include <algorithm>
 #include <string>
 
@@ -34,7 +34,7 @@ Result<void> GroupCoordinator::check_assignment_count(const LiveGroup& group,
                                                       const ConsumerGroup& state) {
     const std::size_t count_max = SHARED_ASSIGNMENT_COUNT_MAX / state.ownership.size();
     if (!state.is_shared() || count_max >= GROUP_MEMBER_COUNT_MAX ||
-        group.consumers.size() + group.joining_count < count_max)
+        group.consumers.size() + group.joining.size() < count_max)
         return {};
     return make_error(ErrorCode::GROUP_MEMBER_LIMIT,
                       "a shared group of a topic with " + std::to_string(state.ownership.size()) +
@@ -53,41 +53,48 @@ Result<std::size_t> GroupCoordinator::free_places(const LiveGroup& group,
 
 Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
                                                const std::shared_ptr<LiveGroup>& group,
-                                               const SessionSubscriptions& session) {
+                                               MonoTime overdue_at) {
     const MonoTime deadline = deadline_after(env_.clock, LEAVE_WAIT_MAX);
     while (group->consumers.size() < members_max()) {
         if (!group->reserved.empty()) {
             MORTAR_SOMETIMES(true, "SUB takes a member that was committed too late for another");
             return group->reserved.extract(group->reserved.begin()).value();
         }
-        ++group->joining_count;
-        const bool is_large = std::min(group->consumers.size() + group->joining_count,
-                                       members_max()) > FORMAT_1_MEMBER_COUNT_MAX;
-        Result<MemberId> joined =
-            is_large ? join_together(fiber, *group) : join_alone(fiber, *group, session);
-        --group->joining_count;
-        if (joined.ok()) return joined;
-        // It may be committed yet, and others may have left the assignment to this one.
-        queue_change(group);
-        if (!joined.is(ErrorCode::GROUP_MEMBER_LIMIT)) return joined;
-        MORTAR_SOMETIMES(true, "SUB waits for the place of a member that leaves");
+        // This may be the retry of the overdue SUB, so it waits for that member and does not propose a second one.
+        const bool is_overdue =
+            !group->joining.empty() && *group->joining.begin() <= env_.clock.now();
+        if (!is_overdue) {
+            Result<MemberId> joined = propose_join(fiber, *group, overdue_at);
+            if (joined.ok()) return joined;
+            // It may be committed yet, and others may have left the assignment to this one.
+            queue_change(group);
+            if (!joined.is(ErrorCode::GROUP_MEMBER_LIMIT)) return joined;
+            MORTAR_SOMETIMES(true, "SUB waits for the place of a member that leaves");
+        }
         const Result<void> waited = group->changed.wait(fiber, deadline);
         if (waited.is(ErrorCode::TIMED_OUT))
             return make_error(ErrorCode::METADATA_READ_ONLY,
-                              "the leave of an earlier member is not committed yet: retry");
+                              "an earlier join or leave is not committed yet: retry");
         MORTAR_TRY(waited);
         MORTAR_TRY(check_group(*group));
     }
     return group_is_full();
 }
 
-Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, LiveGroup& group,
-                                              const SessionSubscriptions& session) {
+Result<MemberId> GroupCoordinator::propose_join(Fiber& fiber, LiveGroup& group,
+                                                MonoTime overdue_at) {
+    const auto entry = group.joining.insert(overdue_at);
+    const bool is_large = std::min(group.consumers.size() + group.joining.size(), members_max()) >
+                          FORMAT_1_MEMBER_COUNT_MAX;
+    Result<MemberId> joined = is_large ? join_together(fiber, group) : join_alone(fiber, group);
+    group.joining.erase(entry);
+    if (overdue_at <= env_.clock.now()) group.changed.notify_all();
+    return joined;
+}
+
+Result<MemberId> GroupCoordinator::join_alone(Fiber& fiber, LiveGroup& group) {
     const auto make = [&](const Catalog& catalog) -> Result<MutationBody> {
         MORTAR_TRY(free_places(group, catalog));
-        // A member without a connection would cost a second mutation.
-        if (session.is_closed())
-            return make_error(ErrorCode::METADATA_READ_ONLY, "the connection has closed");
         return make_join(group, catalog);
     };
     return joined_member_id(MORTAR_TRY(propose(fiber, group, make)), 0);
@@ -136,7 +143,7 @@ void GroupCoordinator::reserve(const std::shared_ptr<LiveGroup>& group, MemberId
     reservations_.push_back({group, member_id, deadline_after(env_.clock, RESERVATION_MAX)});
     reservation_timer_.arm(reservations_.front().until);
     // The other members keep the partitions that the join has assigned to this one.
-    queue_change(group);
+    if (next_change(*group, metadata_.catalog()).ok()) queue_change(group);
 }
 
 void GroupCoordinator::expire_reservations() {

@@ -58,7 +58,7 @@ Result<MutationBody> GroupCoordinator::make_join(const LiveGroup& group, const C
     std::vector<MemberId> members = members_of(group);
     members.push_back(JOINING);
     // Of those who join together the last one brings the assignment for all.
-    if (!state->is_shared() && group.joining_count == 1 && members.size() >= group.awaited_count) {
+    if (!state->is_shared() && group.joining.size() == 1 && members.size() >= group.awaited_count) {
         std::vector<std::size_t> limits = limits_of(group);
         limits.push_back(SIZE_MAX);
         body.targets = assign_within(members, limits, targets_of(*state));
@@ -71,7 +71,7 @@ Result<MutationBody> GroupCoordinator::make_join(const LiveGroup& group, const C
 Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const Catalog& catalog) {
     const ConsumerGroup* state = catalog.find_group(group.group_id);
     if (state == nullptr) return make_error(ErrorCode::NOT_FOUND, "the group was deleted");
-    // Who has no subscription here is gone: it left, or it belonged to an earlier term, or its SUB failed after all.
+    // Who has no subscription here, and is not reserved for one, is gone: it left, or it belonged to an earlier term, or its SUB failed after all.
     std::vector<MemberId> gone;
     for (const auto& [member_id, member] : state->members) {
         if (!group.consumers.contains(member_id) && !group.arriving.contains(member_id) &&
@@ -81,7 +81,7 @@ Result<MutationBody> GroupCoordinator::next_change(const LiveGroup& group, const
     const std::vector<MemberId> previous = targets_of(*state);
     std::vector<MemberId> targets = previous;
     const bool awaits_member =
-        group.joining_count > 0 || (group.consumers.empty() && !group.reserved.empty());
+        !group.joining.empty() || (group.consumers.empty() && !group.reserved.empty());
     if (group.consumers.size() < group.awaited_count) {
         for (MemberId& target : targets) {
             if (!group.consumers.contains(target)) target = NO_MEMBER;
@@ -178,7 +178,8 @@ void GroupCoordinator::carry_out(const std::shared_ptr<LiveGroup>& group) {
         if (owner == group->consumers.end()) continue;  // nobody, reserved, or about to leave
         GroupMember& member = *owner->second;
         if (member.ownership().is_held(partition)) {
-            if (!stays && !member.ownership().is_revoked(partition))
+            if (!stays && !member.ownership().is_revoked(partition) &&
+                !group->reserved.contains(ownership.target))
                 send_notice(member, *state, partition, wire::NoticeKind::REVOKE);
         } else if (stays) {
             send_notice(member, *state, partition, wire::NoticeKind::ASSIGN);

@@ -93,7 +93,7 @@ Result<MutationId> MetadataProposer::append_and_commit(Fiber& fiber, const Confl
     // While the log is being opened again, nobody waits for it.
     const std::uint64_t term = term_;
     MORTAR_TRY(check_term(term));
-    std::optional<Mutex::Guard> turn(MORTAR_TRY(lock_in_time(fiber, turn_)));
+    std::optional<Mutex::Guard> turn(MORTAR_TRY(take_turn(fiber)));
     MORTAR_TRY(wait_for_place(fiber, term, conflicts));
     MutationId mutation_id;
     const bool is_first = in_flight_count() == 0;
@@ -203,8 +203,16 @@ std::uint64_t MetadataProposer::in_flight_count() const {
     return sequence_distance(std::min(state_.committed(), state_.flushed()), state_.end().last);
 }
 
-Result<Mutex::Guard> MetadataProposer::lock_in_time(Fiber& fiber, Mutex& mutex) {
-    MonoTime deadline = deadline_after(env_.clock, METADATA_COMMIT_TIMEOUT);
+// A waiter that renews its deadline goes to the end of a mutex's queue. So only the first proposal waits with a deadline, and the
+// others keep their order behind it. Their own deadlines are no earlier than its deadline.
+Result<Mutex::Guard> MetadataProposer::take_turn(Fiber& fiber) {
+    const MonoTime arrived_at = env_.clock.now();
+    const Mutex::Guard next = MORTAR_TRY(next_.lock(fiber));
+    return lock_in_time(fiber, turn_, arrived_at);
+}
+
+Result<Mutex::Guard> MetadataProposer::lock_in_time(Fiber& fiber, Mutex& mutex, MonoTime since) {
+    MonoTime deadline = since + METADATA_COMMIT_TIMEOUT;
     while (true) {
         Result<Mutex::Guard> locked = mutex.lock(fiber, deadline);
         if (!locked.is(ErrorCode::TIMED_OUT)) return locked;
@@ -232,7 +240,7 @@ Result<void> MetadataProposer::wait_for_earlier(Fiber& fiber, std::uint64_t term
 
 // OK: it is in the log. METADATA_READ_ONLY: it is not, even after a restart. MUTATION_FENCED: a restart will tell.
 Result<MutationId> MetadataProposer::append(Fiber& fiber, std::uint64_t term, const Make& make) {
-    const Mutex::Guard guard = MORTAR_TRY(lock_in_time(fiber, store_.mutex()));
+    const Mutex::Guard guard = MORTAR_TRY(lock_in_time(fiber, store_.mutex(), env_.clock.now()));
     MORTAR_TRY(check_term(term));
     MORTAR_ASSERT(in_flight_count() == 0);
     MutationBody body = MORTAR_TRY(make_valid(make));

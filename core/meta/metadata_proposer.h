@@ -46,7 +46,8 @@ class MetadataProposer {
     Result<void> check_term(std::uint64_t term) const;
     Result<void> check_space(Fiber& fiber, const MutationBody& body);
     std::uint64_t in_flight_count() const;
-    Result<Mutex::Guard> lock_in_time(Fiber& fiber, Mutex& mutex);
+    Result<Mutex::Guard> take_turn(Fiber& fiber);
+    Result<Mutex::Guard> lock_in_time(Fiber& fiber, Mutex& mutex, MonoTime since);
     Result<MutationId> append_and_commit(Fiber& fiber, const Conflicts& conflicts,
                                          const Make& make);
     Result<void> wait_for_place(Fiber& fiber, std::uint64_t term, const Conflicts& conflicts);
@@ -70,6 +71,7 @@ class MetadataProposer {
     MetadataSyncer& syncer_;
     std::uint64_t term_ = 0;  // counts begin_term and end_term
     std::optional<LeaderEpoch> leading_in_;
+    Mutex next_;                        // held by the proposal that gets turn_ next
     Mutex turn_;                        // held until the append
     Sequence barrier_;                  // every proposal waits until this is committed
     std::optional<Catalog> projected_;  // as of the end of the log

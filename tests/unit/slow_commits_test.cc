@@ -12,7 +12,7 @@ namespace mortar::slow_commits_test {
 namespace {
 
 constexpr int GROUP_COUNT = 8;
-constexpr Duration WAIT_MAX = seconds(90);
+constexpr Duration WAIT_MAX = seconds(120);
 
 class SlowCommits : public testing::ClusterWorld {
   protected:
@@ -71,12 +71,27 @@ class SlowCommits : public testing::ClusterWorld {
         }
     }
 
+    // Each keeps one change in the queue, as retention, compaction and uploads do.
+    void start_endless_changes(int count) {
+        for (int i = 0; i < count; ++i) {
+            machine.scheduler().spawn("test.changes", [this](Fiber& fiber) {
+                client::LinkOptions options = link();
+                options.addresses = {options.addresses.at(leader_of(0)->value)};
+                client::Link admin(env(), options);
+                admin.start();
+                while (!fiber.is_cancelled())
+                    (void)client::configure(fiber, env(), admin, "orders", false, {}, NEVER);
+            });
+        }
+    }
+
     sim::SimNode& machine = world.add_node("clients");
     int link_count = 0;
     int running_count = 0;
 };
 
-TEST_F(SlowCommits, let_every_consumer_join) {
+TEST_F(SlowCommits, let_every_consumer_join_behind_endless_changes) {
+    start_endless_changes(6);
     start_consumers();
     EXPECT_TRUE(all_finish());
 }

@@ -174,6 +174,26 @@ TEST_F(MetadataProposerTest, keeps_a_small_window_while_a_commit_is_as_slow_by_i
     }
 }
 
+TEST_F(MetadataProposerTest, keeps_the_order_of_changes_that_wait_through_many_slow_commits) {
+    constexpr int CHANGE_COUNT = 12;
+    node.disk().faults().capacity_bytes = METADATA_SPACE_RESERVE_BYTES;  // one at a time
+    world.run_for(seconds(1));
+    std::vector<int> order;
+    for (int round = 0; round < CHANGE_COUNT * 6; ++round) {
+        if (round < CHANGE_COUNT) {
+            start_in_order([&, round](Fiber& fiber) {
+                const GroupId group_id(static_cast<std::uint16_t>(round + 1));
+                EXPECT_TRUE(log->propose(fiber, MemberJoined{group_id, {}}).ok());
+                order.push_back(round);
+            });
+        }
+        world.run_for(milliseconds(300));
+        if (round % 5 == 4) commit();
+    }
+    EXPECT_EQ(order.size(), CHANGE_COUNT);
+    EXPECT_TRUE(std::ranges::is_sorted(order));
+}
+
 TEST_F(MetadataProposerTest, a_join_on_a_full_disk_waits_for_the_one_in_flight) {
     join(1);
     EXPECT_EQ(uncommitted(), 1u);

@@ -112,6 +112,21 @@ TEST(LateJoin, leaves_the_partitions_to_the_others_and_ends_unless_it_is_retried
     EXPECT_EQ(group.members.size(), 1u);
 }
 
+// The seed decides which join comes last. That one assigns the partitions to both members.
+TEST(LateJoin, gives_up_the_partitions_that_it_got_when_it_joined_with_another) {
+    for (std::uint64_t seed = 1; seed <= 8; ++seed) {
+        DeliveryBench bench(2, seed);
+        Team team(bench);
+        const Member& first = team.add();
+        auto& late = bench.connect();
+        late.sub("g", testing::TOPIC);
+        late.expire_sub();
+        team.run_for(milliseconds(200));
+        EXPECT_EQ(team.group().members.size(), 2u) << "seed " << seed;
+        EXPECT_EQ(first.owned.size(), 2u) << "seed " << seed;
+    }
+}
+
 TEST(Delivery, moves_only_what_balance_needs_and_tells_nobody_else) {
     DeliveryBench bench(120);
     Team team(bench);

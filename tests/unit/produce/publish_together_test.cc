@@ -271,5 +271,16 @@ TEST(PublishMarker, ends_a_transaction_once_even_on_a_full_disk) {
     world.scheduler.kill_all();
 }
 
+TEST(PublishTogether, uses_the_credit_of_a_throttled_topic) {
+    World world;
+    TopicThrottle& throttle = world.publisher.throttle();
+    throttle.hold({ORDERS}, NEVER, 2500);
+    const std::string value(1000, 'v');
+    world.publish_all({pub(1, 1, 0, value)});
+    EXPECT_FALSE(throttle.holds(ORDERS));
+    world.publish_all({pub(1, 2, 0, value), pub(1, 3, 0, value)});
+    EXPECT_TRUE(throttle.holds(ORDERS));
+}
+
 }  // namespace
 }  // namespace mortar::publish_together_test

@@ -132,7 +132,7 @@ class Compare(unittest.TestCase):
     def test_names_what_is_missing(self):
         bare = {"PATH": str(self.scratch), "XDG_CACHE_HOME": str(self.scratch)}
         self.assertIn("go is needed", self.compare("--peers", "nats", exit_code=77, env=bare).stderr)
-        self.assertIn("needs Java", self.compare("--peers", "kafka", exit_code=77, env=bare).stderr)
+        self.assertIn("Java 25 or later", self.compare("--peers", "kafka", exit_code=77, env=bare).stderr)
         self.assertIn("GiB free", self.compare("--peers", "this", "--disk-gib", "1e9", exit_code=77).stderr)
 
     def test_a_signal_ends_the_brokers_and_removes_their_data(self):

@@ -125,7 +125,7 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     MORTAR_TRY(check_group(*state));
     const ConsumerGroup* group = metadata_.catalog().find_group(state->group_id);
     MORTAR_ASSERT(group != nullptr);
-    // After repeated timeouts, a client retries on a new connection.
+    // The SUB has timed out. That counts on a closed connection too, because clients reconnect after repeated timeouts.
     if (subscriptions->is_closed() ? env_.clock.now() >= request.overdue_at : !reply.is_awaited()) {
         MORTAR_SOMETIMES(true, "SUB took longer than its client was told to wait");
         reserve(state, member_id);

@@ -2,14 +2,14 @@
 // Shape:     coordinator.cc handles SUB, HEARTBEAT and the end of a member; join.cc commits new members; rebalance.cc
 //            commits assignments and carries them out with NOTICE and CONTROL_ACK.
 //            The coordinator knows nothing of messages: a Listener hears what it decides.
-// Owns:      the members, subscription ids and notice ids. Fibers hold groups by shared_ptr and check them again after every
-//            suspension.
+// Owns:      the members, including those reserved for a retry, subscription ids and notice ids. Fibers hold groups by
+//            shared_ptr and check them again after every suspension.
 // Errors:    through the request's Reply: METADATA_QUARANTINED (SUB, before anything else), UNKNOWN_TOPIC, UNKNOWN_PARTITION,
 //            INVALID_TOPIC, GROUP_EXISTS_MISMATCH, GROUP_MEMBER_LIMIT, QUOTA_EXCEEDED, DIVERGENT_COMMITTED, QUORUM_LOST (SUB: the
 //            topic is not open, or for LATEST a partition's end is unknown or uncommitted), and those of member.h, Storage and
-//            MetadataLog::propose. A cancelled fiber sends no response, because the node is stopping.
+//            MetadataLog::propose. A SUB also gets METADATA_READ_ONLY while an overdue join or a leave is not committed. A cancelled fiber sends no response, because the node is stopping.
 // Suspends:  what takes Fiber&.
-// Durable:   a SUB that got OK, and every assignment before its NOTICE.
+// Durable:   a SUB that got OK, and every assignment before its NOTICE. A reservation ends with the term.
 // Invariant: what a member holds, the catalog gives to it under the same ownership_epoch. In a shared group the catalog names no
 //            owners, and every member holds every partition until it ends. A member that has ended is in no
 //            group and on no connection.

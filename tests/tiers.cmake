@@ -37,5 +37,5 @@ set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)
 set_property(TEST ${FROZEN_SEED_TESTS} PROPERTY COST 200)
 # These mostly wait, so they run beside the regressions, which keep the cores busy.
 set(WAITING_TESTS ${REGISTERED_TESTS})
-list(FILTER WAITING_TESTS INCLUDE REGEX "^process[.](upgrade|retention_holds|slow_handler|cpp_scenarios)$")
+list(FILTER WAITING_TESTS INCLUDE REGEX "^process[.](upgrade_from_.*|retention_holds|slow_handler|cpp_scenarios)$")
 set_property(TEST ${WAITING_TESTS} PROPERTY COST 300)

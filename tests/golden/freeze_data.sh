@@ -1,7 +1,7 @@
 #!/bin/bash
 # freeze_data: the data folders of a released version, kept for ever: later versions must read them (contract 8, F1 and F2).
 # Each holds what a broker writes in use: topics, deleted ones, closed segments, a metadata snapshot, a group with settled,
-# unsettled and dead messages. process.upgrade starts today's broker on them.
+# unsettled and dead messages. process.upgrade_from_VERSION starts today's broker on them.
 set -uo pipefail
 
 usage() {

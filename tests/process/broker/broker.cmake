@@ -3,8 +3,15 @@ add_test(NAME process.config_schema COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker
 set_tests_properties(process.config_schema PROPERTIES TIMEOUT 300)
 add_test(NAME process.metrics COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/metrics_test.sh ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.metrics PROPERTIES TIMEOUT 300)
-add_test(NAME process.upgrade COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/upgrade_test.sh ${CMAKE_BINARY_DIR}/bin)
-set_tests_properties(process.upgrade PROPERTIES TIMEOUT 300)
+# Each release has its own test, so that a new one does not use up the time limit of the others.
+file(GLOB frozen_releases CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR}/tests/golden/data ${CMAKE_SOURCE_DIR}/tests/golden/data/[0-9]*)
+if(NOT frozen_releases)
+  message(FATAL_ERROR "tests/golden/data has no release's data")
+endif()
+foreach(release IN LISTS frozen_releases)
+  add_test(NAME process.upgrade_from_${release} COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/upgrade_test.sh ${CMAKE_BINARY_DIR}/bin ${release})
+  set_tests_properties(process.upgrade_from_${release} PROPERTIES TIMEOUT 300)
+endforeach()
 add_test(NAME process.rolling_upgrade COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/rolling_upgrade_test.sh ${CMAKE_BINARY_DIR})
 add_test(NAME process.rolling_upgrade_from_format_2
   COMMAND ${OWN_NETWORK} ${PROCESS_DIR}/broker/rolling_upgrade_test.sh ${CMAKE_BINARY_DIR} 664dbe9)

@@ -1,14 +1,15 @@
 #!/bin/bash
-# upgrade: today's broker on the data folders of every released version, tests/golden/data: it finds every message, cursor and
+# upgrade: today's broker on the data folders of a released version, in tests/golden/data: it finds every message, cursor and
 # dead letter (contract 8, F1 and F2), and writes nothing that that version could not read (R1). Then it is upgraded.
 set -uo pipefail
 
 usage() {
-    echo "usage: upgrade_test.sh BIN_FOLDER"
-    echo "example: upgrade_test.sh build/bin"
+    echo "usage: upgrade_test.sh BIN_FOLDER [VERSION]"
+    echo "Without VERSION, it tests every release in turn."
+    echo "example: upgrade_test.sh build/bin 0.4.0"
 }
 [ "${1:-}" = --help ] && { usage; exit 0; }
-[ $# -eq 1 ] || { usage >&2; exit 2; }
+[ $# -eq 1 ] || [ $# -eq 2 ] || { usage >&2; exit 2; }
 bin=$(realpath "$1")
 frozen=$(dirname "$(realpath "$0")")/../../golden/data
 . "$(dirname "$0")/../../../tools/round.sh"
@@ -89,9 +90,10 @@ judge_rollback() {
     done <"$work/then"
 }
 
-releases=$(cd "$frozen" && ls -d [0-9]* | sort -V)
+releases=${2:-$(cd "$frozen" && ls -d [0-9]* | sort -V)}
 for version in $releases; do
     work=$root/$version-one nodes=1
+    echo "$SECONDS s: release $version on one node"
     mkdir "$work" && tar -xzf "$frozen/$version/one.tar.gz" -C "$work" || exit 3
     formats "$work/data" >"$work/then"
     [ "$(wc -l <"$work/then")" -ge 6 ] || fail "few kinds of files: $(tr '\n' ' ' <"$work/then")"
@@ -108,6 +110,7 @@ for version in $releases; do
 
     # The cluster gets its own keys and ports, then the data.
     work=$root/$version-three nodes=3
+    echo "$SECONDS s: release $version on three nodes"
     mkdir "$work" && up_cluster && cluster stop all >/dev/null && tar -xzf "$frozen/$version/three.tar.gz" -C "$work" || exit 3
     for node in 1 2 3; do
         data=$work/cluster/node$node/data

@@ -119,7 +119,6 @@ Result<std::shared_ptr<GroupMember>> GroupCoordinator::join(
     MORTAR_TRY(storage_.open_group(*found));
     const std::shared_ptr<LiveGroup> state = open_group(*found);
     MORTAR_TRY(check_group(*state));
-    MORTAR_TRY(check_assignment_count(*state, *found));
     const MemberId member_id = MORTAR_TRY(commit_join(fiber, state, request.overdue_at));
     // From here to the answer nothing suspends.
     MORTAR_TRY(check_group(*state));

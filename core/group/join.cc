@@ -64,6 +64,8 @@ Result<MemberId> GroupCoordinator::commit_join(Fiber& fiber,
         const bool is_overdue =
             !group->joining.empty() && *group->joining.begin() <= env_.clock.now();
         if (!is_overdue) {
+            MORTAR_TRY(
+                check_assignment_count(*group, *metadata_.catalog().find_group(group->group_id)));
             Result<MemberId> joined = propose_join(fiber, *group, overdue_at);
             if (joined.ok()) return joined;
             // It may be committed yet, and others may have left the assignment to this one.

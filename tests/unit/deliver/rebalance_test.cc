@@ -106,6 +106,7 @@ TEST(LateJoin, leaves_the_partitions_to_the_others_and_ends_unless_it_is_retried
     bench.publish_many(1, 1);
     team.run_for(milliseconds(200));
     EXPECT_EQ(first.got.size(), 2u);
+    EXPECT_EQ(first.count(wire::NoticeKind::REVOKE), 0u);
     const ConsumerGroup& group = bench.metadata().catalog().groups().begin()->second;
     EXPECT_EQ(group.members.size(), 2u);
     team.run_for(RESERVATION_MAX);

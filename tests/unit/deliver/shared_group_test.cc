@@ -51,6 +51,59 @@ TEST(SharedGroup, every_member_gets_every_partition_and_loses_none) {
         EXPECT_EQ(wire::decode_notice(worker.take().payload)->partition, PartitionIndex(3));
 }
 
+// A topic with the most partitions, whose group has two places left.
+class NearlyFullGroup : public ::testing::Test {
+  protected:
+    static constexpr std::size_t PLACE_COUNT = SHARED_ASSIGNMENT_COUNT_MAX / PARTITION_COUNT_MAX;
+
+    NearlyFullGroup() {
+        bench.options.group_members_max = GROUP_MEMBER_COUNT_MAX;
+        bench.next_term();
+        for (std::size_t i = 2; i < PLACE_COUNT; ++i)
+            subscribe();
+        bench.run_for(milliseconds(500));
+    }
+    testing::Link& subscribe() {
+        testing::Link& link = bench.connect();
+        link.sub_flags = wire::SUB_FLAG_SHARED;
+        link.sub("g", testing::TOPIC);
+        return link;
+    }
+    std::size_t member_count() {
+        return bench.metadata().catalog().find_group("g")->members.size();
+    }
+
+    QueueBench bench{PARTITION_COUNT_MAX};
+};
+
+TEST_F(NearlyFullGroup, admits_two_more_workers) {
+    ASSERT_EQ(member_count(), PLACE_COUNT - 2);
+    subscribe();
+    const testing::Link& last = subscribe();
+    bench.run_for(milliseconds(50));
+    ASSERT_FALSE(last.got.empty());
+    EXPECT_EQ(last.got.front().op, wire::Op::OK);
+    EXPECT_EQ(refusal_of_sub(bench), ErrorCode::GROUP_MEMBER_LIMIT);
+    EXPECT_EQ(member_count(), PLACE_COUNT);
+}
+
+TEST_F(NearlyFullGroup, gives_its_last_place_to_the_retry_of_a_late_join) {
+    bench.node().disk().faults().slow_files = {
+        .prefix = "metadata", .delay = milliseconds(1500), .is_of_syncs_only = true};
+    // The last join waits for the commit of this one.
+    subscribe();
+    bench.run_for(milliseconds(1));
+    testing::Link& late = subscribe();
+    bench.run_for(LEAVE_WAIT_MAX + milliseconds(100));
+    ASSERT_TRUE(late.got.empty());
+    late.expire_sub();
+    const testing::Link& retry = subscribe();
+    bench.run_for(LEAVE_WAIT_MAX);
+    ASSERT_FALSE(retry.got.empty());
+    EXPECT_EQ(retry.got.front().op, wire::Op::OK);
+    EXPECT_EQ(member_count(), PLACE_COUNT);
+}
+
 bool release(Client& worker, const Message& message) {
     wire::Nack nack = worker.nack_of(message.msg, wire::NackReason::REQUEUE);
     nack.flags = wire::NACK_FLAG_RELEASE;

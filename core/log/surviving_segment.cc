@@ -255,7 +255,12 @@ Result<bool> SurvivingSegment::is_closed_by_mark(Fiber& fiber, std::uint64_t end
         return true;
     // The first record of the next write may be corrupt.
     if (!layout_.read_mark(MarkKind::BATCH, at, mark)) return false;
-    return is_all_zeros(MORTAR_TRY(read_bytes(fiber, end_offset, at - end_offset)));
+    return is_padding(fiber, end_offset);
+}
+
+Result<bool> SurvivingSegment::is_padding(Fiber& fiber, std::uint64_t file_offset) {
+    const std::uint64_t size_bytes = layout_.batch_start_after(file_offset) - file_offset;
+    return is_all_zeros(MORTAR_TRY(read_bytes(fiber, file_offset, size_bytes)));
 }
 
 // Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
@@ -285,7 +290,10 @@ SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
         const bool is_foreign =
             at % BLOCK_BYTES == MARK_BYTES &&
             looks_like_mark(MORTAR_TRY(read_bytes(fiber, at - MARK_BYTES, MARK_BYTES)));
-        if (run->reaches_mark && !is_foreign && run->first.record.sequence >= next_) {
+        // Records in the value of a message can have the sequences that the mark expects, but the rest of the write follows them.
+        const bool ends_its_write =
+            run->reaches_mark && MORTAR_TRY(is_padding(fiber, run->end_offset));
+        if (ends_its_write && !is_foreign && run->first.record.sequence >= next_) {
             if (at < proven_end) return continue_at(fiber, run->first);
             if (run->tied) return continue_at(fiber, *run->tied);
         }

@@ -77,6 +77,8 @@ class SurvivingSegment {
     Result<bool> has_own_mark(Fiber& fiber, std::uint64_t block_offset);
     Result<bool> leads_to_mark(Fiber& fiber, Run run);
     Result<bool> is_closed_by_mark(Fiber& fiber, std::uint64_t end_offset, Sequence last);
+    // There are only zeros from here to the place of the next mark.
+    Result<bool> is_padding(Fiber& fiber, std::uint64_t file_offset);
     MaybeFound resume(Fiber& fiber);
     MaybeFound step_over(Fiber& fiber);
     MaybeFound search_bytes(Fiber& fiber, std::uint64_t end_offset);

@@ -33,8 +33,6 @@ foreach(scenario arguments when_settled size_limit age_limit held purge in_fligh
     ${PROCESS_DIR}/cli/retention_test.py ${CMAKE_BINARY_DIR}/bin ${scenario})
   set_tests_properties(process.retention_${scenario} PROPERTIES TIMEOUT 300 ENVIRONMENT PYTHONDONTWRITEBYTECODE=1)
 endforeach()
-add_test(NAME process.repeated_create COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/repeated_create_test.py ${CMAKE_BINARY_DIR}/bin)
-set_tests_properties(process.repeated_create PROPERTIES TIMEOUT 300)
 add_test(NAME process.add_partitions COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/add_partitions_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.add_partitions PROPERTIES TIMEOUT 300)
 add_test(NAME process.retention_holds COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/cli/retention_holds_test.py ${CMAKE_BINARY_DIR}/bin)

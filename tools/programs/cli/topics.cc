@@ -7,7 +7,6 @@
 #include "core/client/admin.h"
 #include "core/client/queries.h"
 #include "core/meta/catalog.h"
-#include "core/wire/codec.h"
 #include "tools/programs/cli/metadata.h"
 #include "tools/programs/cli/table.h"
 #include "tools/programs/cli/text.h"
@@ -19,38 +18,6 @@ namespace {
 void print_result(const Session& session, const std::string& result, std::uint32_t topic_id) {
     print_table(session.options, {"result", "topic_id"},
                 {{"result", result}, {"topic_id", topic_id}});
-}
-
-// If the response to the request that created the topic is lost or late, the retry is told that the topic exists. The topic then counts
-// as new if it was absent when this command began, and nobody else has given it options since.
-Result<client::TopicInfo> create_for_options(Fiber& fiber, Session& session, client::Link& link,
-                                             const TopicsCreate& arguments, MonoTime deadline) {
-    const Result<client::TopicInfo> before =
-        client::lookup_topic(fiber, session.env, link, arguments.name, deadline);
-    if (before.is(ErrorCode::TIMED_OUT) || before.is(ErrorCode::CANCELLED)) return before;
-    if (!before.is(ErrorCode::UNKNOWN_TOPIC)) {
-        return client::create_topic(fiber, session.env, link, arguments.name,
-                                    arguments.partition_count, deadline);
-    }
-    int attempt_count = 0;
-    const auto encode = [&] {
-        ++attempt_count;
-        ByteVector frame;
-        wire::encode(frame, wire::Declare{arguments.name, arguments.partition_count});
-        return frame;
-    };
-    const ByteVector response = MORTAR_TRY(
-        client::request_until(fiber, session.env, link, wire::Op::DECLARE, encode, deadline));
-    const wire::DeclareResult declared = MORTAR_TRY(wire::decode_declare_result(response));
-    client::TopicInfo topic{declared.topic_id, declared.partition_count,
-                            declared.created == wire::DeclareOutcome::IDEMPOTENT_OK};
-    if (topic.existed && attempt_count > 1) {
-        const Result<wire::TopicDescription> found = client::describe_topic(
-            fiber, {session.env, link, session.connect_deadline()}, arguments.name);
-        topic.existed = !found.ok() || found->policy != RetentionPolicy{} ||
-                        !found->settings.empty() || found->mirror.has_value();
-    }
-    return topic;
 }
 
 // The policy is a second request, which can fail after the topic was created.
@@ -148,12 +115,8 @@ int topics_create(Fiber& fiber, Session& session, const TopicsCreate& arguments)
         return report(valid.error());
     return with_link(fiber, session, [&](client::Link& link) {
         const MonoTime deadline = session.connect_deadline();
-        const bool has_options =
-            arguments.retention.fields() != 0 || !arguments.settings.is_empty();
-        Result<client::TopicInfo> created =
-            has_options ? create_for_options(fiber, session, link, arguments, deadline)
-                        : client::create_topic(fiber, session.env, link, arguments.name,
-                                               arguments.partition_count, deadline);
+        Result<client::TopicInfo> created = client::create_topic(
+            fiber, session.env, link, arguments.name, arguments.partition_count, deadline);
         if (created.ok()) {
             const Result<TopicSettings> settings =
                 arguments.settings.parse(created->partition_count);

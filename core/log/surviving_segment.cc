@@ -255,6 +255,12 @@ Result<bool> SurvivingSegment::is_closed_by_mark(Fiber& fiber, std::uint64_t end
         return true;
     // The first record of the next write may be corrupt.
     if (!layout_.read_mark(MarkKind::BATCH, at, mark)) return false;
+    // If it is intact, it must continue the run.
+    const ByteVector head = MORTAR_TRY(read_bytes(fiber, at + MARK_BYTES, STATED_HEAD_BYTES));
+    if (head.size() == STATED_HEAD_BYTES && stated_head(head).sequence != last.next()) {
+        RecordScan scan(file_, at, SCAN_BLOCK_BYTES_MIN, layout_);
+        if (MORTAR_TRY(scan.next(fiber, stated_head(head).sequence))) return false;
+    }
     return is_padding(fiber, end_offset);
 }
 
@@ -264,12 +270,23 @@ Result<bool> SurvivingSegment::is_padding(Fiber& fiber, std::uint64_t file_offse
 }
 
 // Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
+// If other bytes follow the run, they are either corrupt, or the rest of a message whose value holds the run. Such a run is doubtful,
+// and gives way to a later one that claims its sequences.
 SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
                                                             std::uint64_t end_offset) {
     const std::uint64_t start = scan_->place();
     const std::uint64_t proven_end = block_ceil(start);
     ByteVector window;
     std::uint64_t window_offset = 0;
+    const auto ends_its_write = [&](std::uint64_t run_end) -> Result<bool> {
+        if (!MORTAR_TRY(is_padding(fiber, run_end))) return false;
+        const std::uint64_t at = layout_.batch_start_after(run_end);
+        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+        if (mark.empty() || layout_.read_mark(MarkKind::END, at, mark)) return true;
+        return has_own_mark(fiber, at);
+    };
+    std::optional<RecordScan::Found> doubtful;
+    Sequence doubtful_last;
     for (std::uint64_t at = start; at < end_offset;) {
         if (at + RECORD_FIXED_BYTES > window_offset + window.size()) {
             fiber.scheduler().yield_if_due(fiber);
@@ -290,15 +307,20 @@ SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
         const bool is_foreign =
             at % BLOCK_BYTES == MARK_BYTES &&
             looks_like_mark(MORTAR_TRY(read_bytes(fiber, at - MARK_BYTES, MARK_BYTES)));
-        // Records in the value of a message can have the sequences that the mark expects, but the rest of the write follows them.
-        const bool ends_its_write =
-            run->reaches_mark && MORTAR_TRY(is_padding(fiber, run->end_offset));
-        if (ends_its_write && !is_foreign && run->first.record.sequence >= next_) {
-            if (at < proven_end) return continue_at(fiber, run->first);
-            if (run->tied) return continue_at(fiber, *run->tied);
+        const std::optional<RecordScan::Found> first = at < proven_end ? run->first : run->tied;
+        if (run->reaches_mark && !is_foreign && run->first.record.sequence >= next_) {
+            if (doubtful && run->first.record.sequence > doubtful_last) break;
+            if (MORTAR_TRY(ends_its_write(run->end_offset))) {
+                if (first) return continue_at(fiber, *first);
+                doubtful.reset();
+            } else {
+                doubtful = first;
+                doubtful_last = run->last;
+            }
         }
         at = run->end_offset;
     }
+    if (doubtful) return continue_at(fiber, *doubtful);
     return std::optional<RecordScan::Found>();
 }
 

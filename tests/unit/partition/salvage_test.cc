@@ -43,30 +43,31 @@ class CorruptLog : public ::testing::Test {
                          LogOptions{.segment_max_bytes = SEGMENT_BYTES, .writes_blocks = true}};
 };
 
-// The second message holds a record with the sequence of the third, and its own length is corrupt. Only a search finds the third.
-class RecordInAValue : public CorruptLog {
-  protected:
-    using Values = std::vector<std::string>;
+using Values = std::vector<std::string>;
 
-    // Each of the later values is a write of its own.
-    Values read_after_corruption(ByteSpan after_embedded, const Values& later = {}) {
+// The length of the second record is corrupt, so only a search finds the third.
+class CorruptLength : public CorruptLog {
+  protected:
+    static std::string encoded_record(std::uint64_t sequence) {
         Record embedded = message(as_byte_span("embedded"));
-        embedded.sequence = Sequence(3);
-        ByteVector value;
-        encode_record(value, embedded);
-        ByteWriter(value).bytes(after_embedded);
-        const Record first = message(as_byte_span("first"));
+        embedded.sequence = Sequence(sequence);
+        ByteVector bytes;
+        encode_record(bytes, embedded);
+        return std::string(as_string_view(bytes));
+    }
+    // The first write begins with "first". further_offsets: more bytes to corrupt.
+    Values survivors_of(const std::vector<Values>& writes,
+                        const std::vector<std::uint64_t>& further_offsets = {}) {
         Values values;
         run([&](Fiber& fiber, Partition& partition) {
-            for (const Record& record : {first, message(value), message(as_byte_span("third"))})
-                ASSERT_TRUE(partition.append(record).ok());
-            ASSERT_TRUE(partition.make_durable(fiber).ok());
-            for (const std::string& each : later) {
-                ASSERT_TRUE(partition.append(message(as_byte_span(each))).ok());
+            for (const Values& write : writes) {
+                for (const std::string& value : write)
+                    ASSERT_TRUE(partition.append(message(as_byte_span(value))).ok());
                 ASSERT_TRUE(partition.make_durable(fiber).ok());
             }
-            corrupt(record_bytes(first));
-            const SurvivingSegment::Extent extent{Sequence(1), Sequence(100)};
+            corrupt(record_bytes(message(as_byte_span("first"))));
+            for (const std::uint64_t offset : further_offsets)
+                corrupt(offset);
             SurvivingSegment segment =
                 SurvivingSegment::open(fiber, disk, partition_folder(KEY), extent, true).value();
             while (const auto found = segment.next(fiber).value())
@@ -74,15 +75,35 @@ class RecordInAValue : public CorruptLog {
         });
         return values;
     }
+
+    SurvivingSegment::Extent extent{Sequence(1), Sequence(100)};
 };
 
-TEST_F(RecordInAValue, is_not_confirmed_by_the_end_mark) {
-    EXPECT_EQ(read_after_corruption(as_byte_span("more")), (Values{"first", "third"}));
+TEST_F(CorruptLength, lets_the_end_mark_confirm_no_record_in_a_value) {
+    EXPECT_EQ(survivors_of({{"first", encoded_record(3) + "more", "third"}}),
+              (Values{"first", "third"}));
 }
 
-TEST_F(RecordInAValue, is_not_confirmed_by_zeros_and_the_next_write) {
-    EXPECT_EQ(read_after_corruption(ByteVector(8), {"fourth"}),
+TEST_F(CorruptLength, lets_zeros_and_the_next_write_confirm_no_record_in_a_value) {
+    const std::string value = encoded_record(3) + std::string(8, '\0');
+    EXPECT_EQ(survivors_of({{"first", value, "third"}, {"fourth"}}),
               (Values{"first", "third", "fourth"}));
+}
+
+TEST_F(CorruptLength, lets_the_end_of_the_segment_confirm_no_record_in_a_value) {
+    extent.last = Sequence(3);
+    const std::string value = encoded_record(3) + std::string(BLOCK_BYTES, '\0');
+    const std::string third(BLOCK_BYTES, 'x');
+    EXPECT_EQ(survivors_of({{"first", value, third}}), (Values{"first", third}));
+}
+
+TEST_F(CorruptLength, lets_no_record_at_the_end_of_a_value_displace_the_next_write) {
+    EXPECT_EQ(survivors_of({{"first", encoded_record(40)}, {"third"}}), (Values{"first", "third"}));
+}
+
+TEST_F(CorruptLength, loses_no_more_if_the_padding_is_corrupt_too) {
+    EXPECT_EQ(survivors_of({{"first", "second", "third"}}, {BLOCK_BYTES / 2}),
+              (Values{"first", "third"}));
 }
 
 TEST_F(CorruptLog, keeps_the_rest_of_an_older_segment) {

@@ -4,7 +4,13 @@
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { connect } from "../../../../tools/js/mortarmq.js";
+
+setFlagsFromString("--expose-gc");
+const collectGarbage = runInNewContext("gc");
+const LARGE_VALUE_BYTES = 1 << 20;
 
 const flavor = process.argv[2];
 const PackageWebSocket = flavor && createRequire(import.meta.url)("ws");
@@ -54,6 +60,8 @@ async function startPublish(topic, value, size, publishOptions) {
     await undefined; // a refusal is immediate
     if (!isRefused) return { done };
     await earlier;
+    // Scenarios bound the peak memory, which must show what the client holds and not how late the collector runs.
+    if (size >= LARGE_VALUE_BYTES) collectGarbage();
   }
 }
 

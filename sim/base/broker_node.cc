@@ -255,11 +255,15 @@ void BrokerNode::start() {
     stopping = false;
     restart_asked = false;
     stopped.reset();
+    members_changed_at.reset();
     // An older release refuses a directory in a newer format, so the operator goes back to the newest.
     if (peer_version < peer::version_of_format(stored_format(node_.disk())))
         peer_version = peer::PEER_VERSION_MAX;
     running_peer_version_ = peer_version;
     BrokerOptions configured = options();
+    configured.on_peer_host = [this](const std::string&) {
+        members_changed_at = node_.world().now();
+    };
     if (configure) configure(configured);
     broker_ = std::make_unique<Broker>(node_.env(), std::move(configured));
     node_.scheduler().spawn("broker.main", [this](Fiber& fiber) {

@@ -109,6 +109,7 @@ class BrokerNode {
     bool stopping = false;
     bool restart_asked = false;
     std::optional<Result<void>> stopped;
+    std::optional<MonoTime> members_changed_at;
 
   private:
     Result<void> install_secrets(Fiber& fiber);

@@ -45,6 +45,8 @@ class Host {
     virtual bool is_stopping() const { return false; }
     // The broker has applied the revocation of a token since the last request of any consumer.
     virtual bool has_just_revoked() const { return false; }
+    // The cluster's nodes have changed so recently that the broker may still be closing the connections that know the old ones.
+    virtual bool has_just_changed_members() const { return false; }
     // Bytes that the connection's socket has taken, and bytes that wait for it.
     virtual std::uint64_t written_bytes(Connection connection) const = 0;
     virtual std::uint64_t queued_bytes(Connection connection) const = 0;

@@ -133,10 +133,10 @@ void TermModel::on_closed(Connection connection, bool is_excused) {
                         "D3: a disconnection that the broker causes is no failure", where,
                         "it counts one although {}",
                         session.is_sent_away ? "it sent the client away" : "it is stopping");
-        context_.expect(
-            !is_excused || session.is_sent_away || host.is_stopping() || host.has_just_revoked(),
-            "D3: a member that disconnects without LEAVE fails its lowest message", where,
-            "the broker takes it for its own doing");
+        context_.expect(!is_excused || session.is_sent_away || host.is_stopping() ||
+                            host.has_just_revoked() || host.has_just_changed_members(),
+                        "D3: a member that disconnects without LEAVE fails its lowest message",
+                        where, "the broker takes it for its own doing");
     }
     while (!session.members.empty()) {
         const std::shared_ptr<Member> member = session.members.begin()->second;

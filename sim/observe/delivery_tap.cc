@@ -1,6 +1,7 @@
 #include "sim/observe/delivery_tap.h"
 
 #include "core/partition/partition_table.h"
+#include "core/session/limits.h"
 #include "core/wire/codec.h"
 #include "sim/observe/model_events.h"
 
@@ -291,6 +292,12 @@ bool DeliveryTap::is_compacted(const model::Place& place) const {
 
 bool DeliveryTap::has_just_revoked() const {
     return broker_.broker()->catalog().tokens().revocation_count() > revocation_count_;
+}
+
+// A request that was read before the change is still answered, within its timeout.
+bool DeliveryTap::has_just_changed_members() const {
+    const std::optional<MonoTime> changed_at = broker_.members_changed_at;
+    return changed_at && node_.world().now() <= *changed_at + REQUEST_TIMEOUT;
 }
 
 std::uint64_t DeliveryTap::written_bytes(model::Connection connection) const {

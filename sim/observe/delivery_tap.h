@@ -113,6 +113,7 @@ class DeliveryTap final : public DeliveryObserver, private model::QueueHost {
     bool is_told_to_stop() const override { return broker_.stopping; }
     bool is_stopping() const override { return broker_.stopping || !broker_.is_ready(); }
     bool has_just_revoked() const override;
+    bool has_just_changed_members() const override;
     std::uint64_t written_bytes(model::Connection connection) const override;
     std::uint64_t queued_bytes(model::Connection connection) const override;
     bool is_durable(const model::LedgerEntry& entry) override;

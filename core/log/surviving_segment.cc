@@ -249,19 +249,18 @@ Result<bool> SurvivingSegment::is_closed_by_mark(Fiber& fiber, std::uint64_t end
                                                  Sequence last) {
     const std::uint64_t at = layout_.batch_start_after(end_offset);
     const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+    const bool is_followed = layout_.read_mark(MarkKind::BATCH, at, mark).has_value();
+    // The first record of the next write may be corrupt. If it is intact, it must come after the run.
+    const ByteVector head = MORTAR_TRY(read_bytes(fiber, at + MARK_BYTES, STATED_HEAD_BYTES));
+    if (is_followed && head.size() == STATED_HEAD_BYTES && stated_head(head).sequence <= last) {
+        RecordScan scan(file_, at, SCAN_BLOCK_BYTES_MIN, layout_);
+        if (MORTAR_TRY(scan.next(fiber, stated_head(head).sequence))) return false;
+    }
     // A full segment is shortened to its records, and so loses its end mark.
     if (mark.empty() || last == extent_.last ||
         layout_.read_mark(MarkKind::END, at, mark) == last.value)
         return true;
-    // The first record of the next write may be corrupt.
-    if (!layout_.read_mark(MarkKind::BATCH, at, mark)) return false;
-    // If it is intact, it must continue the run.
-    const ByteVector head = MORTAR_TRY(read_bytes(fiber, at + MARK_BYTES, STATED_HEAD_BYTES));
-    if (head.size() == STATED_HEAD_BYTES && stated_head(head).sequence != last.next()) {
-        RecordScan scan(file_, at, SCAN_BLOCK_BYTES_MIN, layout_);
-        if (MORTAR_TRY(scan.next(fiber, stated_head(head).sequence))) return false;
-    }
-    return is_padding(fiber, end_offset);
+    return is_followed && MORTAR_TRY(is_padding(fiber, end_offset));
 }
 
 Result<bool> SurvivingSegment::is_padding(Fiber& fiber, std::uint64_t file_offset) {
@@ -269,22 +268,26 @@ Result<bool> SurvivingSegment::is_padding(Fiber& fiber, std::uint64_t file_offse
     return is_all_zeros(MORTAR_TRY(read_bytes(fiber, file_offset, size_bytes)));
 }
 
+// Other bytes after a run are either corrupt, or the rest of a message whose value holds the run.
+Result<bool> SurvivingSegment::has_clean_end(Fiber& fiber, const Run& run) {
+    const ByteVector head = MORTAR_TRY(read_bytes(fiber, run.end_offset, STATED_HEAD_BYTES));
+    if (head.size() == STATED_HEAD_BYTES && stated_head(head).sequence == run.last.next())
+        return true;
+    if (!MORTAR_TRY(is_padding(fiber, run.end_offset))) return false;
+    const std::uint64_t at = layout_.batch_start_after(run.end_offset);
+    const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
+    if (mark.empty() || layout_.read_mark(MarkKind::END, at, mark)) return true;
+    return has_own_mark(fiber, at);
+}
+
 // Nothing says where the next record begins, so it is believed only if its run leads to a mark without a break.
-// If other bytes follow the run, they are either corrupt, or the rest of a message whose value holds the run. Such a run is doubtful,
-// and gives way to a later one that claims its sequences.
+// A run without a clean end is doubtful, and gives way to a later one that has such an end and does not come after it in sequence.
 SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
                                                             std::uint64_t end_offset) {
     const std::uint64_t start = scan_->place();
     const std::uint64_t proven_end = block_ceil(start);
     ByteVector window;
     std::uint64_t window_offset = 0;
-    const auto ends_its_write = [&](std::uint64_t run_end) -> Result<bool> {
-        if (!MORTAR_TRY(is_padding(fiber, run_end))) return false;
-        const std::uint64_t at = layout_.batch_start_after(run_end);
-        const ByteVector mark = MORTAR_TRY(read_bytes(fiber, at, MARK_BYTES));
-        if (mark.empty() || layout_.read_mark(MarkKind::END, at, mark)) return true;
-        return has_own_mark(fiber, at);
-    };
     std::optional<RecordScan::Found> doubtful;
     Sequence doubtful_last;
     for (std::uint64_t at = start; at < end_offset;) {
@@ -308,12 +311,10 @@ SurvivingSegment::MaybeFound SurvivingSegment::search_bytes(Fiber& fiber,
             at % BLOCK_BYTES == MARK_BYTES &&
             looks_like_mark(MORTAR_TRY(read_bytes(fiber, at - MARK_BYTES, MARK_BYTES)));
         const std::optional<RecordScan::Found> first = at < proven_end ? run->first : run->tied;
-        if (run->reaches_mark && !is_foreign && run->first.record.sequence >= next_) {
+        if (first && run->reaches_mark && !is_foreign && run->first.record.sequence >= next_) {
             if (doubtful && run->first.record.sequence > doubtful_last) break;
-            if (MORTAR_TRY(ends_its_write(run->end_offset))) {
-                if (first) return continue_at(fiber, *first);
-                doubtful.reset();
-            } else {
+            if (MORTAR_TRY(has_clean_end(fiber, *run))) return continue_at(fiber, *first);
+            if (!doubtful) {
                 doubtful = first;
                 doubtful_last = run->last;
             }

@@ -79,6 +79,7 @@ class SurvivingSegment {
     Result<bool> is_closed_by_mark(Fiber& fiber, std::uint64_t end_offset, Sequence last);
     // There are only zeros from here to the place of the next mark.
     Result<bool> is_padding(Fiber& fiber, std::uint64_t file_offset);
+    Result<bool> has_clean_end(Fiber& fiber, const Run& run);
     MaybeFound resume(Fiber& fiber);
     MaybeFound step_over(Fiber& fiber);
     MaybeFound search_bytes(Fiber& fiber, std::uint64_t end_offset);

@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <ranges>
+
 #include "core/log/surviving_segment.h"
 #include "tests/unit/log/fake_disk.h"
 
@@ -99,6 +101,22 @@ TEST_F(CorruptLength, lets_the_end_of_the_segment_confirm_no_record_in_a_value) 
 
 TEST_F(CorruptLength, lets_no_record_at_the_end_of_a_value_displace_the_next_write) {
     EXPECT_EQ(survivors_of({{"first", encoded_record(40)}, {"third"}}), (Values{"first", "third"}));
+}
+
+TEST_F(CorruptLength, lets_no_record_with_the_last_sequence_displace_the_next_write) {
+    extent.last = Sequence(4);
+    EXPECT_EQ(survivors_of({{"first", encoded_record(4)}, {"third", "fourth"}}),
+              (Values{"first", "third", "fourth"}));
+}
+
+TEST_F(CorruptLength, keeps_a_run_that_ends_at_a_corrupt_message_with_a_record_in_its_value) {
+    extent.last = Sequence(4);
+    const Values write{"first", "second", "third", "fourth", encoded_record(4)};
+    std::uint64_t offset = 0;
+    for (const std::string& value : write | std::views::take(4))
+        offset += record_bytes(message(as_byte_span(value)));
+    EXPECT_EQ(survivors_of({write}, {offset + RECORD_LEN_FIELD_BYTES}),
+              (Values{"first", "third", "fourth"}));
 }
 
 TEST_F(CorruptLength, loses_no_more_if_the_padding_is_corrupt_too) {

@@ -6,6 +6,7 @@
 #include <ranges>
 
 #include "core/log/surviving_segment.h"
+#include "core/log/whole_file.h"
 #include "tests/unit/log/fake_disk.h"
 
 namespace mortar::salvage_test {

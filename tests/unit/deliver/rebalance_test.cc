@@ -113,6 +113,26 @@ TEST(LateJoin, leaves_the_partitions_to_the_others_and_ends_unless_it_is_retried
     EXPECT_EQ(group.members.size(), 1u);
 }
 
+// While further joins are pending, the assignment that the late one brought is not corrected.
+TEST(LateJoin, takes_no_partition_from_a_member_while_others_join) {
+    DeliveryBench bench(2);
+    Team team(bench);
+    const Member& first = team.add();
+    team.run_for(milliseconds(50));
+    bench.node().disk().faults().slow_files = {
+        .prefix = "metadata", .delay = milliseconds(200), .is_of_syncs_only = true};
+    auto& late = bench.connect();
+    late.sub("g", testing::TOPIC);
+    late.expire_sub();
+    team.run_for(milliseconds(10));
+    team.add();
+    team.add();
+    team.run_for(milliseconds(490));
+    ASSERT_EQ(team.group().members.size(), 3u);
+    ASSERT_NE(team.group().ownership[1].target, team.group().ownership[1].owner);
+    EXPECT_EQ(first.count(wire::NoticeKind::REVOKE), 0u);
+}
+
 // The seed decides which join comes last. That one assigns the partitions to both members.
 TEST(LateJoin, gives_up_the_partitions_that_it_got_when_it_joined_with_another) {
     for (std::uint64_t seed = 1; seed <= 8; ++seed) {

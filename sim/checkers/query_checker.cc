@@ -346,10 +346,11 @@ class QueriesTrue : public Checker {
         return trimmed > 0 && world_.is_gap(log, trimmed + 1, sequence - 1);
     }
 
+    // Those that a READ returns.
     std::uint64_t count_messages(PartitionKey log, std::uint64_t next, std::uint64_t end) const {
         std::uint64_t count = 0;
         for (; (next = world_.pass_gap(log, next, end)) < end; ++next)
-            ++count;
+            if (!world_.is_for_one_group(log, Sequence(next))) ++count;
         return count;
     }
 

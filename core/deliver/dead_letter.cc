@@ -168,7 +168,8 @@ Result<std::vector<DeadLetterWriter::Fate>> DeadLetterWriter::write_all(
     if (last == Sequence(0)) return fates;
     MORTAR_TRY(wait_committed(fiber, twin_key, *log, last));
     for (std::size_t i = 0; i < deaths.size(); ++i) {
-        if (stored[i].omits_value && admission_.removes_settled(source.topic_id)) continue;
+        // The topic has the only copy, which retention must keep under any later policy.
+        if (stored[i].omits_value) continue;
         if (stored[i].sequence != Sequence(0)) fates[i] = Fate::WRITTEN;
     }
     return fates;

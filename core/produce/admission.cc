@@ -153,11 +153,6 @@ const Admission::TopicRules& Admission::rules_of(TopicId topic_id) const {
     return rules_;
 }
 
-bool Admission::removes_settled(TopicId topic_id) const {
-    const Topic* topic = metadata_.catalog().find_topic(topic_id);
-    return topic != nullptr && topic->retention.policy.when_settled;
-}
-
 bool Admission::has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const {
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     return topic != nullptr && !topic->is_internal() && topic->created_epoch <= restored_epoch;

@@ -53,7 +53,6 @@ class Admission {
     bool has_memory_for(std::size_t record_bytes) const {
         return partitions_.has_room_for(record_bytes);
     }
-    bool removes_settled(TopicId topic_id) const;
     // Whether the topic comes from the archive of that epoch, and clients can know positions in it.
     bool has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const;
 

@@ -112,7 +112,7 @@ class Gaps(KafkaCase):
         cli = restore_with_gaps(self.start(), {"t": [[Plain(), Kafka(1, (0,), "gzip", 17 << 20), Plain()], [Plain()]]}).cli
         for client in CLIENTS:
             self.assertEqual(by_partition(self.run_client(client, "t", client, 3).stdout), ["0 1 m1", "0 3 m3", "1 1 m1"])
-            self.assertEqual(self.totals_without_lag(client), {"acknowledged": 3, "dead_letters": 1})
+            self.assertEqual(self.totals_without_lag(client), {"acknowledged": 3, "parked": 1})
         self.assertEqual(cli("dlq", "list", "t").count("undeliverable"), len(CLIENTS))
 
 

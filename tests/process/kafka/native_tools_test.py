@@ -221,6 +221,21 @@ class Cli(ToolsCase):
             self.assertRaisesRegex(mortarmq.MortarError, "cannot be replayed", client.replay, "t", next(letters))
         self.assertEqual(self.read_topic("t", "-f", "%K %S,"), f"-1 1,70000 4,-1 1,4 {HUGE_BYTES},-1 1,255 4,")
 
+    def test_limits_keep_a_record_whose_dead_letter_has_only_a_note(self) -> None:
+        def removed() -> int:
+            return int(json.loads(self.cli("topics", "describe", "t", "--json"))["removed"])
+
+        self.begin()
+        self.produce_oversized()
+        self.cli("consume", "t", "--group", "g", "--count", 3)
+        self.wait_until(lambda: self.cli("groups", "list") == "g\tt\t0\tempty\n", "the end of the lag")
+        self.cli("topics", "alter", "t", "--set", "retention.ms=1", "--yes")
+        self.wait_until(lambda: removed() >= 3, "the limit")
+        self.cli("topics", "purge", "t", "--yes", says="parked")
+        self.assertEqual(self.read_topic("t", "-f", "%o %S,"), f"3 {HUGE_BYTES},4 1,")
+        self.cli("groups", "seek", "g", "--partition", 0, "--to", "offset:5", "--yes")
+        self.wait_until(lambda: removed() == 5, "the removal of the record that was let go")
+
     def test_a_native_group_gets_and_rejects_records_with_any_headers(self) -> None:
         self.begin()
         self.cluster.create_topic("t")

@@ -51,7 +51,8 @@ TEST_F(Undeliverable, records_become_dead_letters_and_the_group_goes_on) {
     EXPECT_EQ(letters[0].hops.at(0).failures, 0U);
     EXPECT_TRUE(letters[1].value.starts_with(OMITTED_VALUE_PREFIX));
     EXPECT_TRUE(letters[1].value.ends_with("at offset 2."));
-    EXPECT_EQ(bench.state().dead, 2U);
+    EXPECT_EQ(bench.state().dead, 1U);
+    EXPECT_EQ(bench.state().parked, 1U);
     EXPECT_EQ(bench.state().skipped, 0U);
 }
 
@@ -91,8 +92,7 @@ TEST_F(Undeliverable, record_that_the_ledger_counts_as_sent_becomes_a_dead_lette
     EXPECT_EQ(bench.letters().size(), 1U);
 }
 
-TEST_F(Undeliverable, value_without_a_copy_is_parked_where_settling_would_remove_it) {
-    bench.propose(RetentionSet{TOPIC, {.when_settled = true}});
+TEST_F(Undeliverable, value_without_a_copy_is_parked) {
     produce(KafkaFields::KEY_BYTES_MAX + 1, "kept");
     produce_huge();
     Reader client(bench, "g");

@@ -2,14 +2,13 @@
 
 #include <charconv>
 
+#include "core/meta/promoted_ends.h"
 #include "core/service/setting_definitions.h"
 
 namespace mortar {
 namespace {
 
-// They begin with SETTING_MIRROR_PROMOTED, so change_settings keeps them.
-constexpr const char* SETTING_PROMOTED_ENDS = "mirror.promoted.ends";
-constexpr const char* SETTING_PROMOTED_END_SUM = "mirror.promoted.end.sum";
+// It begins with SETTING_MIRROR_PROMOTED, so change_settings keeps it.
 constexpr const char* SETTING_PROMOTED_REHEARSAL = "mirror.promoted.rehearsal";
 // The rest is left for settings that the topic gets later.
 constexpr std::size_t SETTINGS_WITH_ENDS_BYTES_MAX = TOPIC_SETTINGS_BYTES_MAX / 4 * 3;

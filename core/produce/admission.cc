@@ -7,6 +7,7 @@
 #include "core/base/undeliverable.h"
 #include "core/batch/extensions.h"
 #include "core/fiber/deadline.h"
+#include "core/meta/promoted_ends.h"
 #include "core/wire/envelope.h"
 #include "core/wire/headers.h"
 
@@ -156,6 +157,14 @@ const Admission::TopicRules& Admission::rules_of(TopicId topic_id) const {
 bool Admission::has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const {
     const Topic* topic = metadata_.catalog().find_topic(topic_id);
     return topic != nullptr && !topic->is_internal() && topic->created_epoch <= restored_epoch;
+}
+
+bool Admission::is_just_promoted(const Partition& partition) const {
+    const Topic* topic = metadata_.catalog().find_topic(partition.key().topic_id);
+    // In a restored cluster, a jump precedes the first record that is not imported.
+    const bool has_no_jump = partition.jumps().all().empty();
+    return topic != nullptr && ends_at_promotion(topic->settings, partition.key().partition,
+                                                 partition.end().last, has_no_jump);
 }
 
 Result<void> Admission::check_key(const PublishRequest& pub) const {

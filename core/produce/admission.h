@@ -55,6 +55,8 @@ class Admission {
     }
     // Whether the topic comes from the archive of that epoch, and clients can know positions in it.
     bool has_restored_positions(TopicId topic_id, LeaderEpoch restored_epoch) const;
+    // Whether it belongs to a promoted mirror, and holds only what was imported.
+    bool is_just_promoted(const Partition& partition) const;
 
     void on_appended(std::uint64_t bytes) const {
         appended_bytes_ += bytes;

@@ -48,8 +48,10 @@ Result<Appended> Appender::append_chunk(Partition& partition, const Record& chun
 
 void Appender::jump_if_restored(Partition& partition) const {
     const LeaderEpoch restored = options_.term.restored_epoch;
-    if (partition.end().leader_epoch > restored ||
-        !admission_.has_restored_positions(partition.key().topic_id, restored))
+    // Imported records keep their source's offsets, so the positions that were lost come after them.
+    const bool has_own_record =
+        partition.end().leader_epoch > restored && !admission_.is_just_promoted(partition);
+    if (has_own_record || !admission_.has_restored_positions(partition.key().topic_id, restored))
         return;
     ImportedRange gap;
     gap.span = jump_span(partition.end().last, clock_.recent_wall_unix_ms());

@@ -4,6 +4,7 @@
 import contextlib
 import json
 import re
+import shutil
 import struct
 import sys
 from pathlib import Path
@@ -114,6 +115,33 @@ class Operation(OperationCase):
         self.kcat("-P", "-t", "t", given="own\n")
         self.assertEqual(self.read_topic("t", "-f", "%o %s\n"), f"{FAR} v\n{FAR + 3} v\n{FAR + 6} own\n")
         self.wait_for_audit("promote mirror")
+
+    def test_a_restored_mirror_that_copies_on_leaves_a_gap_after_its_promotion(self):
+        def append(offset):
+            self.ask(APPEND, b"\0\1" + topic + struct.pack(">HQQ", 0, offset, 2) + sized(">I", batch([0, 1])))
+
+        def copy_and_publish(*values):
+            """Returns the offsets of all records."""
+            append(2)
+            self.ask(PROMOTE, topic + struct.pack(">HQH", 1, 4, 0))
+            for value in values:
+                self.cluster.kill()
+                self.cluster.start().cli("produce", "t", given=f"{value}\n")
+            return list(map(int, self.read_topic("t", "-f", "%o ").split()))
+
+        [node] = self.start().nodes
+        topic = self.declare()
+        append(0)
+        self.cluster.cli("backup", self.root / "archive")
+        self.assertEqual(copy_and_publish("lost"), [0, 1, 2, 3, 4])
+        self.cluster.kill()
+        shutil.rmtree(node.data)
+        self.cluster.cli("restore", self.root / "archive", "--config", node.config)
+        self.cluster.start()
+        *copied, first, second = copy_and_publish("first", "second")
+        self.assertEqual((copied, second), ([0, 1, 2, 3], first + 1))
+        self.assertGreater(first, FAR)
+        self.assertEqual(self.read_topic("t", "-p", 0, "-o", 5, "-X", "auto.offset.reset=error").split(), ["first", "second"])
 
     def wait_for_audit(self, *actions):
         for action in actions:

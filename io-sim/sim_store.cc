@@ -217,6 +217,8 @@ void SimStore::arrive(const Shared& request) {
     if (outage_ == StoreOutage::REFUSES) return fail("connection refused");
     if (outage_ == StoreOutage::DENIES)
         return fail("403 ExpiredToken", ErrorCode::PERMISSION_DENIED);
+    if (request->event.op == StoreEvent::Op::PUT && is_read_only_)
+        return fail("403 AccessDenied", ErrorCode::PERMISSION_DENIED);
     if (request->event.op == StoreEvent::Op::PUT && reached().is_full)
         return fail("507 InsufficientStorage");
     if (request->event.op == StoreEvent::Op::REMOVE && reached().refuses_deletions)

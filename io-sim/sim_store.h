@@ -120,6 +120,8 @@ class SimStore final : public ObjectStore {
     // put there as lost, until the operator corrects the slip and copies it over.
     void set_astray(bool is_astray);
     bool is_astray() const { return is_astray_; }
+    // Its PUTs are denied, as with credentials that may only read.
+    void set_read_only(bool is_read_only) { is_read_only_ = is_read_only; }
     StoreFaults& faults() { return faults_; }
     // At least those of the node's present life that run, or have ended within GET_MEMORY.
     const std::list<PastGet>& recent_gets() const { return recent_gets_; }
@@ -146,6 +148,7 @@ class SimStore final : public ObjectStore {
     std::shared_ptr<SimBucket> bucket_;
     SimBucket private_bucket_;
     bool is_astray_ = false;
+    bool is_read_only_ = false;
     std::vector<std::string> strayed_;  // the objects that the shared bucket lacks for that reason
     Duration latency_;
     Rng rng_;

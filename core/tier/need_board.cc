@@ -54,6 +54,7 @@ Result<void> NeedBoard::read_lists(Fiber& fiber) {
 
 Result<NeedBoard::Listing> NeedBoard::list_all(Fiber& fiber) {
     Listing listing;
+    probes_.clear();
     bool has_own = false;
     ObjectPage page{{ListedObject()}, true};
     for (std::size_t count = 0; page.has_more; count += page.objects.size()) {
@@ -64,6 +65,9 @@ Result<NeedBoard::Listing> NeedBoard::list_all(Fiber& fiber) {
         page = MORTAR_TRY(parts_.store().list(fiber, NEED_LIST_DIRECTORY, after, NEED_PAGE_COUNT,
                                               parts_.node.request_deadline()));
         for (const ListedObject& object : page.objects) {
+            if (object.name.starts_with(WRITE_PROBE_PREFIX) &&
+                probes_.size() < LIST_REMOVALS_PER_CHECK)
+                probes_.push_back(object.name);
             const std::optional<NeedListName> name = NeedListName::parse(object.name);
             if (!name) continue;
             listing[name->term].push_back(*name);
@@ -132,6 +136,11 @@ Result<void> NeedBoard::remove_obsolete(Fiber& fiber) {
             if (!removed.ok()) break;
             ++count;
         }
+    }
+    for (const std::string& name : std::exchange(probes_, {})) {
+        Result<void> removed = parts_.store().remove(fiber, name, parts_.node.request_deadline());
+        if (removed.is(ErrorCode::CANCELLED)) return removed;
+        if (!removed.ok()) break;
     }
     return {};
 }

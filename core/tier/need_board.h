@@ -23,7 +23,7 @@ class NeedBoard {
     Result<void> read(Fiber& fiber);
     // If this leader's list is old, or the last read has missed it.
     Result<void> renew_if_due(Fiber& fiber);
-    // The lists that the last read has found replaced or expired. It fails only if it is cancelled.
+    // The lists that the last read has found replaced or expired, and the write probes. It fails only if it is cancelled.
     Result<void> remove_obsolete(Fiber& fiber);
     // Returns how many clusters had lists. One that still runs writes its list again before the old one ceases to count.
     Result<std::uint64_t> remove_others(Fiber& fiber);
@@ -56,6 +56,7 @@ class NeedBoard {
 
     TierParts& parts_;
     Listing listing_;
+    std::vector<std::string> probes_;                // some of those in the last listing
     std::map<std::uint64_t, Other> others_;          // by term
     std::map<std::uint64_t, NeedListName> expired_;  // by term, until they are gone
     std::optional<NeedListName> own_;                // the last one that was written

@@ -13,6 +13,8 @@
 namespace mortar {
 
 inline constexpr std::string_view NEED_LIST_DIRECTORY = "needs/";
+// Of the objects by which nodes find out whether they can write. The leader lists this directory anyway, and removes them.
+inline constexpr std::string_view WRITE_PROBE_PREFIX = "needs/probe-";
 
 // A list is removed only after one with a later name was written, so a listing of several pages cannot miss both.
 struct NeedListName {

@@ -90,6 +90,13 @@ std::string StoreWitness::describe(const Answers& answers) const {
     return text;
 }
 
+void StoreWitness::ask_to_write() {
+    for (const NodeId voter : voters_()) {
+        if (peer::PeerChannel* channel = find_usable(dialed_, voter))
+            channel->send_message(peer::Prove{});
+    }
+}
+
 void StoreWitness::add_term(const peer::StoreTerm& term) {
     if (!terms_.emplace(term.leader_epoch, term.term).second) return;
     if (terms_.size() > KNOWN_TERM_COUNT_MAX) terms_.erase(terms_.begin());
@@ -152,6 +159,10 @@ Result<void> StoreWitness::on_frame(Fiber& fiber, peer::PeerChannel& channel, pe
 }
 
 Result<void> StoreWitness::on_question(NodeId from, const peer::Prove& request) {
+    if (request.name.empty()) {
+        is_asked_to_write_ = true;
+        return {};
+    }
     Question question{from,
                       request.number,
                       {std::string(as_string_view(request.name)), request.size_bytes,

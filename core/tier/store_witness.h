@@ -1,5 +1,6 @@
 // StoreWitness is a node's part in what the nodes tell each other about the object store.
 // Shape:     a leader asks the other voters to read the end of an object, each through its own store.
+//            A node that cannot write asks the others to try, with a PROVE that names no object and gets no response.
 //            The nodes also pass on the random numbers of their leaders' terms, and keep them in memory only. A copy of the data
 //            directories therefore never learns them, which tells an election from the start of a copy. After a restart of all
 //            nodes, their sites do that.
@@ -12,6 +13,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "core/env/env.h"
@@ -35,6 +37,10 @@ class StoreWitness final : public peer::PeerHandler {
 
     // OK once a majority of the voters has read the object. The caller has done so itself.
     Result<void> ask_majority(Fiber& fiber, const ObjectProof& proof, MonoTime deadline);
+    bool has_other_voters() const { return voters_() != std::vector{self_}; }
+    void ask_to_write();
+    // Whether a peer has asked for that since the last call.
+    bool take_write_request() { return std::exchange(is_asked_to_write_, false); }
     void add_term(const peer::StoreTerm& term);
     // Whether a running node of this cluster has seen that term.
     bool knows_term(LeaderEpoch leader_epoch, std::uint64_t term) const {
@@ -81,6 +87,7 @@ class StoreWitness final : public peer::PeerHandler {
     std::size_t open_count_ = 0;  // of the questions that wait or run
     Event asked_;
     std::set<std::pair<LeaderEpoch, std::uint64_t>> terms_;
+    bool is_asked_to_write_ = false;
 };
 
 }  // namespace mortar

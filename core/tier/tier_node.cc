@@ -1,17 +1,22 @@
 #include "core/tier/tier_node.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "core/fiber/deadline.h"
 #include "core/meta/tier_policy.h"
 #include "core/tier/backoff.h"
+#include "core/tier/need_list.h"
 #include "core/tier/object_names.h"
 
 namespace mortar {
 namespace {
 
 constexpr std::uint64_t PUT_BYTES_PER_TIMEOUT = 8U << 20;
+// A full store may still take an empty object.
+constexpr std::size_t WRITE_PROBE_BYTES = 64U << 10;
 
 bool needs_store(const Topic& topic) {
     return tier_policy(topic.settings).uploads ||
@@ -49,7 +54,8 @@ void TierNode::run(Fiber& fiber) {
         } else if (store_ == nullptr) {
             access_.on_checked(false, env_.clock.now());
         } else if (env_.clock.now() >= check_at) {
-            const bool matches = check_store(fiber).ok() && check_lacking(fiber).ok();
+            const bool matches = check_store(fiber).ok() && check_lacking(fiber).ok() &&
+                                 check_writing(fiber, rng).ok();
             access_.on_checked(matches, env_.clock.now());
             if (matches) backoff.reset();
             check_at = deadline_after(
@@ -168,6 +174,20 @@ Result<void> TierNode::check_lacking(Fiber& fiber) {
         return make_error(ErrorCode::OBJECT_MISSING);
     if (lacking_ && lacking_->name == proof.name) lacking_.reset();
     return {};
+}
+
+// The peers try at their next check, which is before this node reports LOST. So a store that takes no writes at all moves no leader.
+Result<void> TierNode::check_writing(Fiber& fiber, Rng& rng) {
+    const bool is_in_doubt =
+        witness_.take_write_request() || has_probe_failed_ || are_puts_refused();
+    has_probe_failed_ = false;
+    if (!is_in_doubt || !witness_.has_other_voters()) return {};
+    const std::string name = fmt::format("{}{:016x}", WRITE_PROBE_PREFIX, rng.next());
+    Result<void> written = store_->put(
+        fiber, name, std::make_shared<const ByteVector>(WRITE_PROBE_BYTES), request_deadline());
+    has_probe_failed_ = !written.ok();
+    if (has_probe_failed_) witness_.ask_to_write();
+    return written;
 }
 
 bool TierNode::are_puts_refused() const {

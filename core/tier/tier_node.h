@@ -2,6 +2,7 @@
 // that use the store, and the check that its store is the one that holds the cluster's objects.
 // Shape:    a store is another one if it has no object of the cluster although readers need some, as after a slip in the prefix,
 //           or if it lacks an object that the leader has just read. A cluster that does not use object storage causes no request.
+//           Followers write nothing, so the check includes a write only while some node's writes fail.
 // Suspends: what takes Fiber&.
 #pragma once
 
@@ -71,6 +72,7 @@ class TierNode {
     void watch(const Topic* topic);
     Result<bool> read_leaders_proof(Fiber& fiber, const ObjectProof& proof);
     Result<void> check_lacking(Fiber& fiber);
+    Result<void> check_writing(Fiber& fiber, Rng& rng);
     bool has_cold_messages() const;
     std::string mismatch() const;
     void log_changes();
@@ -92,6 +94,7 @@ class TierNode {
                           std::bind_front(&TierNode::read_leaders_proof, this)};
     std::string logged_mismatch_;
     bool is_outage_logged_ = false;
+    bool has_probe_failed_ = false;
 };
 
 }  // namespace mortar

@@ -52,7 +52,7 @@ std::optional<NodeId> Succession::best_successor() const {
     return best ? best : best_in_sync([](const FollowerStatus&) { return true; });
 }
 
-// A follower with a good disk if this node's is bad, or one that can read the object store if this node cannot. Otherwise one
+// A follower with a good disk if this node's is bad, or one that can use the object store if this node cannot. Otherwise one
 // that has priority over this node, and has been in sync and well for long enough.
 std::optional<NodeId> Succession::preferred_successor() const {
     const MonoTime now = clock_.now();

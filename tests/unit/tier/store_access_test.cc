@@ -1,4 +1,5 @@
 // Which node leads when some nodes cannot use the object store.
+#include "core/tier/need_list.h"
 #include "tests/unit/tier/tier_cluster.h"
 
 namespace mortar::tier_test {
@@ -41,6 +42,39 @@ TEST_F(StoreAccess, a_leader_that_alone_lacks_it_hands_over_until_it_is_back) {
         world.run_for(seconds(10));
     }
     EXPECT_EQ(count_lines("leader_lacks_object_store"), 3);
+}
+
+TEST_F(StoreAccess, a_leader_that_cannot_write_hands_over_to_a_node_that_can) {
+    cluster.nodes[0]->store()->set_read_only(true);
+    cluster.nodes[1]->store()->set_read_only(true);
+    cluster.publish(200);
+    ASSERT_TRUE(run_until([&] { return cluster.leader() != 0; }, seconds(20)));
+    EXPECT_EQ(cluster.leader(), 2u);
+    const LeaderEpoch taken_over = term();
+    EXPECT_TRUE(cluster.drain());
+    // Both others have priority.
+    world.run_for(PREFERRED_LEADER_WAIT * 2);
+    EXPECT_EQ(term(), taken_over);
+    cluster.nodes[0]->store()->set_read_only(false);
+    cluster.nodes[1]->store()->set_read_only(false);
+    ASSERT_TRUE(run_until([&] { return cluster.leader() == 0; }));
+    world.run_for(seconds(10));
+    for (const auto& [name, object] : bucket->objects())
+        EXPECT_FALSE(name.starts_with(WRITE_PROBE_PREFIX)) << name;
+    cluster.expect_readable();
+}
+
+TEST_F(StoreAccess, a_full_store_moves_nothing) {
+    const LeaderEpoch before = term();
+    for (std::int64_t i = 1; i <= 8; ++i) {
+        bucket->is_full = true;
+        cluster.publish(200);
+        world.run_for(milliseconds(2130 * i));
+        bucket->is_full = false;
+        ASSERT_TRUE(cluster.drain());
+        world.run_for(milliseconds(1730 * i));
+    }
+    EXPECT_EQ(term(), before);
 }
 
 TEST_F(StoreAccess, a_leader_without_the_right_store_hands_over) {

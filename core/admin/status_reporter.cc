@@ -17,9 +17,20 @@ const Delivery* StatusReporter::delivery() const {
 
 namespace {
 
-bool has_log_without_quorum(const StatusSources& sources) {
-    return std::ranges::any_of(sources.partitions->keys(), [&sources](PartitionKey key) {
-        return !sources.replica->check_append(*sources.partitions->find(key)).ok();
+// An index of objects and a companion have only a partition's old messages, so it takes new ones without them.
+bool serves_only_readers(const StatusSources& sources, PartitionKey key) {
+    const Topic* topic = sources.metadata->catalog().find_topic(key.topic_id);
+    return topic != nullptr && topic->served_topic() != TopicId(0);
+}
+
+bool has_log_that_refuses_messages(const StatusSources& sources, QuorumState quorum_state) {
+    const bool may_lack_quorum = quorum_state == QuorumState::SOFT;
+    if (!may_lack_quorum && sources.partitions->unserved_count() == 0) return false;
+    return std::ranges::any_of(sources.partitions->keys(), [&](PartitionKey key) {
+        const Partition& log = *sources.partitions->find(key);
+        const bool refuses = log.is_quarantined() || log.is_closed() ||
+                             (may_lack_quorum && !sources.replica->check_append(log).ok());
+        return refuses && !serves_only_readers(sources, key);
     });
 }
 
@@ -166,13 +177,12 @@ NodeStatus StatusReporter::node_status() const {
     }
     const bool quarantined = sources_.metadata != nullptr && sources_.metadata->is_quarantined();
     if (replica.is_in_office) {
-        const bool is_impaired = quarantined || status.unserved_partition_count > 0 ||
-                                 replica.quorum_state == QuorumState::READ_ONLY;
+        const bool is_impaired = quarantined || replica.quorum_state == QuorumState::READ_ONLY;
         status.is_publishing_stopped =
             is_impaired || status.is_disk_full ||
-            (replica.quorum_state == QuorumState::SOFT && has_log_without_quorum(sources_));
-        status.is_consuming_stopped =
-            is_impaired || is_delivery_impaired || sources_.metadata->is_read_only();
+            has_log_that_refuses_messages(sources_, replica.quorum_state);
+        status.is_consuming_stopped = is_impaired || status.unserved_partition_count > 0 ||
+                                      is_delivery_impaired || sources_.metadata->is_read_only();
     }
     if (!sources_.is_ready) {
         status.health = HealthStatus::RECOVERING;

@@ -175,6 +175,22 @@ class Faults(RemoteCase):
         wait_until(lambda: self.background("consume", "t", stderr=subprocess.DEVNULL).wait() == 0, "a read")
         self.wait_until_healthy()
 
+    def test_a_corrupt_index_stops_only_consumers(self):
+        self.start_with_store(3)
+        self.fill()
+        name = objects_in(self.store)[0].name.encode()
+        wait_until(lambda: all(each["lag_records"] == 0 for each in self.cluster.leader().status()["followers"]), "level nodes")
+        for node in self.cluster.nodes:
+            node.terminate()
+        for node in self.cluster.nodes:
+            [index] = [path for path in node.data.glob("topics/*/0/*.seg") if name in path.read_bytes()]
+            index.write_bytes(index.read_bytes().replace(name, name[::-1]))
+            node.start()
+        self.cli("consume", "t", "--count", 1, code=4)
+        self.publish(1)
+        wait_until(lambda: health_of(self.cluster.leader()).get("stopped") == ["consuming"], "health to name only the consumers")
+        self.assertEqual(self.metric(self.cluster.leader(), "mortarmq_publishing_stopped"), 0)
+
     def test_a_node_with_a_wrong_store_or_none_says_so_and_loses_nothing(self):
         self.start_with_store(3)
         self.fill()

@@ -65,6 +65,8 @@ TEST_F(Damage, a_lost_index_record_is_rebuilt_from_its_object) {
         corrupt(cluster.topic().tier.index_topic, objects()[is_last ? count - 1 : 3].text());
         world.run_for(seconds(30));
         EXPECT_EQ(objects().size(), count) << "the sweep must not trust that index";
+        EXPECT_FALSE(cluster.brokers[0]->node_status().is_publishing_stopped);
+        EXPECT_TRUE(cluster.brokers[0]->node_status().is_consuming_stopped);
         EXPECT_EQ(give_up(), 0U);
         expect_service_from(0);
     }

@@ -96,7 +96,8 @@ NodeStatus StatusReporter::node_status() const {
     if (is_outside) status.members.reset();  // they are out of date
     for (const FollowerStatus& follower : replica.followers) {
         status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
-                                    follower.is_in_sync, follower.lag_records,
+                                    follower.is_in_sync,
+                                    sources_.replica->lacking_count(follower.node_id),
                                     follower.needs_repair});
     }
     for (const PeerConfig& peer : peers_and_learners(sources_.config, status)) {

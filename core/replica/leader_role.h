@@ -80,6 +80,7 @@ class LeaderRole final : public Leadership, private HeartbeatSender::Listener {
 
     LeaderEpoch leader_epoch() const { return won_.leader_epoch; }
     std::vector<FollowerStatus> followers() const { return replication_.followers(); }
+    std::uint64_t lacking_count(NodeId node) const { return replication_.lacking_count(node); }
     bool is_awaited(PartitionKey key, Sequence sequence) const {
         return replication_.is_awaited(key, sequence);
     }

@@ -151,6 +151,10 @@ class ReplicaNode final : public peer::PeerHandler,
     // A PUB is then acknowledged as LOCAL.
     bool has_one_voter() const { return options_.nodes.size() == 1; }
     ReplicaStatus status() const;
+    // A follower's lag as operators see it. 0 unless this node leads.
+    std::uint64_t lacking_count(NodeId follower) const {
+        return leader() == nullptr ? 0 : leader()->lacking_count(follower);
+    }
     // It then learns of a new leader or of new metadata late or never, because it must save them first.
     bool has_slow_disk() const;
     // It does not serve, and has heard from no majority for some time or has a slow disk and no leader. Clients should ask another node.

@@ -13,6 +13,8 @@
 namespace mortar {
 namespace {
 
+// ReplicatedLog::used_between leaves out no shorter gap.
+constexpr std::uint64_t LARGE_GAP_SPAN_MIN = 1U << 20;
 // A follower asks more often than this for as long as a reader waits there.
 constexpr Duration READERS_REMEMBERED = seconds(2);
 
@@ -644,7 +646,7 @@ void Leader::tell_lag(Follower& follower) {
     if (!follower.is_lag_told) return env_.log.info("follower_in_sync", {{"node", node}});
     env_.log.warn("follower_lag", {{"code", std::string(error_name(ErrorCode::FOLLOWER_LAG))},
                                    {"node", node},
-                                   {"lag_records", std::to_string(follower.lag_records)}});
+                                   {"lag_records", std::to_string(lacking_count(follower.node_id))}});
 }
 
 // --- what others ask
@@ -685,6 +687,21 @@ std::vector<FollowerStatus> Leader::statuses(std::size_t first, std::size_t end)
         all.push_back(status);
     }
     return all;
+}
+
+std::uint64_t Leader::lacking_count(NodeId node) const {
+    const std::size_t index = index_of(node);
+    if (index == followers_.size()) return 0;
+    std::uint64_t count = followers_[index]->lag_records;
+    if (count < LARGE_GAP_SPAN_MIN) return count;
+    for (const auto& [key, state] : states_) {
+        const Sequence flushed = state.progress[index].flushed;
+        const ReplicatedLog* log = logs_.find(key);
+        if (log == nullptr || flushed >= state.counted_end) continue;
+        count -= std::min(count, sequence_distance(flushed, state.counted_end) -
+                                     log->used_between(flushed, state.counted_end));
+    }
+    return count;
 }
 
 bool Leader::has_all(NodeId node) const {

@@ -100,6 +100,8 @@ class Leader {
     std::vector<FollowerStatus> learners() const {
         return statuses(voting_count(), followers_.size());
     }
+    // Its lag_records without the sequences of very large gaps. It may visit every log.
+    std::uint64_t lacking_count(NodeId node) const;
     // Everything appended here is confirmed by this follower.
     bool has_all(NodeId node) const;
     // All followers take this log, and none has been sent this record.

@@ -258,6 +258,21 @@ class ThreeNodes(RestoreCase):
     def test_saved_offsets_after_two_restores_and_a_failover(self):
         self.check_saved_offsets(3)
 
+    def test_a_followers_lag_leaves_the_gap_out(self):
+        def lag():
+            return next(each["lag_records"] for each in leader.status()["followers"] if each["node_id"] == follower.number)
+
+        self.start_with_topic(3)
+        self.write("kept", 5)
+        self.back_up()
+        self.restore()
+        leader = self.cluster.leader(status="healthy")
+        follower = next(node for node in self.cluster.nodes if node is not leader)
+        follower.kill()
+        self.cli("produce", "t", given="new\n" * 1000)
+        # The lag also counts the few records of the metadata.
+        self.assertIn(lag(), range(1000, 1010))
+
 
 class Clients(RestoreCase):
     def restore_and_write(self):

@@ -95,10 +95,9 @@ NodeStatus StatusReporter::node_status() const {
     const bool is_outside = is_outside_cluster(status.voting_state);
     if (is_outside) status.members.reset();  // they are out of date
     for (const FollowerStatus& follower : replica.followers) {
-        status.followers.push_back({follower.node_id, follower.is_connected, follower.is_installed,
-                                    follower.is_in_sync,
-                                    sources_.replica->lacking_count(follower.node_id),
-                                    follower.needs_repair});
+        status.followers.push_back(
+            {follower.node_id, follower.is_connected, follower.is_installed, follower.is_in_sync,
+             sources_.replica->lacking_count(follower.node_id), follower.needs_repair});
     }
     for (const PeerConfig& peer : peers_and_learners(sources_.config, status)) {
         std::string bound = peer.node_id == sources_.config.node_id ? sources_.admin_address : "";

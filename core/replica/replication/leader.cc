@@ -644,9 +644,10 @@ void Leader::tell_lag(Follower& follower) {
     follower.is_lag_told = !follower.is_lag_told;
     const std::string node = std::to_string(follower.node_id.value);
     if (!follower.is_lag_told) return env_.log.info("follower_in_sync", {{"node", node}});
-    env_.log.warn("follower_lag", {{"code", std::string(error_name(ErrorCode::FOLLOWER_LAG))},
-                                   {"node", node},
-                                   {"lag_records", std::to_string(lacking_count(follower.node_id))}});
+    env_.log.warn("follower_lag",
+                  {{"code", std::string(error_name(ErrorCode::FOLLOWER_LAG))},
+                   {"node", node},
+                   {"lag_records", std::to_string(lacking_count(follower.node_id))}});
 }
 
 // --- what others ask

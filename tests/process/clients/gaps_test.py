@@ -58,7 +58,7 @@ class Gaps(KafkaCase):
             return stats["not_yet_settled"] == 0 and stats["lag"] == 0 and stats
 
         stats = self.wait_until(totals, f"the end of the lag of {group}")
-        return {name: stats[name] for name in ("acknowledged", "dead_letters", "expired", "skipped") if stats[name]}
+        return {name: stats[name] for name in ("acknowledged", "dead_letters", "parked", "expired", "skipped") if stats[name]}
 
     def check_group(self, client, group):
         expected = lines_of(*LAYOUTS.values())

@@ -233,7 +233,7 @@ class Cli(ToolsCase):
         self.wait_until(lambda: removed() >= 3, "the limit")
         self.cli("topics", "purge", "t", "--yes", says="parked")
         self.assertEqual(self.read_topic("t", "-f", "%o %S,"), f"3 {HUGE_BYTES},4 1,")
-        self.cli("groups", "seek", "g", "--partition", 0, "--to", "offset:5", "--yes")
+        self.cli("groups", "seek", "g", "--partition", 0, "--to", 6, "--yes")
         self.wait_until(lambda: removed() == 5, "the removal of the record that was let go")
 
     def test_a_native_group_gets_and_rejects_records_with_any_headers(self) -> None:

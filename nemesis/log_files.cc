@@ -4,9 +4,9 @@
 
 namespace mortar::sim {
 
-std::vector<std::string> log_files(const SimDisk& disk, const std::string& folder,
+std::vector<std::string> log_files(const SimDisk& disk, const std::string& directory,
                                    std::string_view ending) {
-    std::vector<std::string> files = disk.durable_files(folder);
+    std::vector<std::string> files = disk.durable_files(directory);
     std::erase_if(files, [ending](const std::string& path) {
         return !path.ends_with(ending) || path.starts_with("metadata/quarantine/");
     });

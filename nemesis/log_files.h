@@ -10,7 +10,7 @@
 namespace mortar::sim {
 
 // Durable files below the directory, ascending; without the metadata that is set aside.
-std::vector<std::string> log_files(const SimDisk& disk, const std::string& folder,
+std::vector<std::string> log_files(const SimDisk& disk, const std::string& directory,
                                    std::string_view ending);
 // Empty if there is none.
 std::string newest_metadata_log(const SimDisk& disk);

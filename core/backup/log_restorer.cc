@@ -22,12 +22,12 @@ Result<void> LogRestorer::add_start(Fiber& fiber, ByteSpan payload) {
 }
 
 Result<LogEnd> LogRestorer::resume(Fiber& fiber) {
-    const std::string folder = partition_folder(key_);
-    MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder));
+    const std::string directory = partition_folder(key_);
+    MORTAR_TRY(make_folders_durably(fiber, env_.disk, directory));
     Result<ByteVector> state = read_whole_file(
-        fiber, env_.disk, join_path(folder, std::string(WINDOW_FILE_NAME)), UINT32_MAX);
+        fiber, env_.disk, join_path(directory, std::string(WINDOW_FILE_NAME)), UINT32_MAX);
     if (state.is(ErrorCode::NOT_FOUND)) {
-        const Result<LogStart> start = read_log_start(fiber, env_.disk, folder);
+        const Result<LogStart> start = read_log_start(fiber, env_.disk, directory);
         state = start.ok() ? Result<ByteVector>(start->state) : start.error();
     }
     if (!state.ok() && !state.is(ErrorCode::NOT_FOUND)) return state.error();
@@ -39,12 +39,12 @@ Result<LogEnd> LogRestorer::resume(Fiber& fiber) {
 
 Result<void> LogRestorer::start_after(Fiber& fiber, LogEnd trimmed) {
     MORTAR_TRY(close(fiber));
-    const std::string folder = partition_folder(key_);
-    MORTAR_TRY(make_folders_durably(fiber, env_.disk, folder));
-    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, folder)))
-        MORTAR_TRY(env_.disk.remove(fiber, join_path(folder, entry.name)));
+    const std::string directory = partition_folder(key_);
+    MORTAR_TRY(make_folders_durably(fiber, env_.disk, directory));
+    for (const DirEntry& entry : MORTAR_TRY(env_.disk.list(fiber, directory)))
+        MORTAR_TRY(env_.disk.remove(fiber, join_path(directory, entry.name)));
     windows_.transactions().forget(trimmed.last, trimmed.last);
-    return write_log_start(fiber, env_.disk, folder,
+    return write_log_start(fiber, env_.disk, directory,
                            {trimmed, windows_.encode(trimmed.last, WindowEncoding::PACKED)});
 }
 

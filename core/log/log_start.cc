@@ -33,25 +33,27 @@ Result<LogStart> decode_log_start(ByteSpan file, const std::string& path) {
     return start;
 }
 
-Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& folder) {
-    const std::string path = join_path(folder, START_FILE_NAME);
+Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& directory) {
+    const std::string path = join_path(directory, START_FILE_NAME);
     return decode_log_start(MORTAR_TRY(read_file_start(fiber, disk, path, START_FILE_BYTES_MAX)),
                             path);
 }
 
-Result<void> write_log_start(Fiber& fiber, Disk& disk, const std::string& folder,
+Result<void> write_log_start(Fiber& fiber, Disk& disk, const std::string& directory,
                              const LogStart& start) {
-    MORTAR_TRY(replace_file(fiber, disk, folder, START_FILE_NAME, encode_log_start(fiber, start)));
+    MORTAR_TRY(
+        replace_file(fiber, disk, directory, START_FILE_NAME, encode_log_start(fiber, start)));
     return {};
 }
 
-Result<void> remove_trimmed_segments(Fiber& fiber, Disk& disk, const std::string& folder,
+Result<void> remove_trimmed_segments(Fiber& fiber, Disk& disk, const std::string& directory,
                                      Sequence trimmed) {
-    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, folder))) {
+    for (const DirEntry& entry : MORTAR_TRY(disk.list(fiber, directory))) {
         std::optional<Sequence> base = parse_log_file_name(entry.name, ".seg");
         if (!base) base = parse_log_file_name(entry.name, ".idx");
         if (!base) base = parse_log_file_name(entry.name, ".seg.tmp");  // of an interrupted split
-        if (base && *base <= trimmed) MORTAR_TRY(disk.remove(fiber, join_path(folder, entry.name)));
+        if (base && *base <= trimmed)
+            MORTAR_TRY(disk.remove(fiber, join_path(directory, entry.name)));
     }
     return {};
 }

@@ -25,11 +25,11 @@ struct LogStart {
 ByteVector encode_log_start(Fiber& fiber, const LogStart& start);
 Result<LogStart> decode_log_start(ByteSpan file, const std::string& path);
 
-Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& folder);
-Result<void> write_log_start(Fiber& fiber, Disk& disk, const std::string& folder,
+Result<LogStart> read_log_start(Fiber& fiber, Disk& disk, const std::string& directory);
+Result<void> write_log_start(Fiber& fiber, Disk& disk, const std::string& directory,
                              const LogStart& start);
 // Removes the segments and indexes that begin at or before that record. The start file must be durable.
-Result<void> remove_trimmed_segments(Fiber& fiber, Disk& disk, const std::string& folder,
+Result<void> remove_trimmed_segments(Fiber& fiber, Disk& disk, const std::string& directory,
                                      Sequence trimmed);
 
 }  // namespace mortar

@@ -11,7 +11,7 @@ Result<void> SegmentSplit::prepare(Fiber& fiber, LogReader& log,
     copy_.reset();
     // If this fails too, a later trim removes the file.
     (void)env_.disk.remove(
-        fiber, join_path(folder_, segment_file_name(first()) + std::string(TMP_SUFFIX)));
+        fiber, join_path(directory_, segment_file_name(first()) + std::string(TMP_SUFFIX)));
     return written;
 }
 
@@ -19,7 +19,7 @@ Result<void> SegmentSplit::write_files(Fiber& fiber, LogReader& log,
                                        const std::function<Result<void>()>& may_go_on) {
     MORTAR_ASSERT(first() <= last_);
     SegmentRewrite& copy =
-        copy_.emplace(MORTAR_TRY(SegmentRewrite::begin(fiber, env_, folder_, {first(), last_})));
+        copy_.emplace(MORTAR_TRY(SegmentRewrite::begin(fiber, env_, directory_, {first(), last_})));
     while (copy.last() < last_) {
         MORTAR_TRY(may_go_on());
         const RecordBytes records =
@@ -31,7 +31,7 @@ Result<void> SegmentSplit::write_files(Fiber& fiber, LogReader& log,
         MORTAR_TRY(copy.add(fiber, joined));
     }
     MORTAR_TRY(copy.sync(fiber));
-    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(folder_, NEXT_START_FILE_NAME),
+    MORTAR_TRY(write_new_file(fiber, env_.disk, join_path(directory_, NEXT_START_FILE_NAME),
                               encode_log_start(fiber, start_)));
     return may_go_on();
 }
@@ -42,13 +42,13 @@ Result<std::shared_ptr<Segment>> SegmentSplit::commit(Fiber& fiber) {
     const Layout layout = copy_->layout();
     copy_.reset();
     MORTAR_SOMETIMES(true, "log: a segment is split");
-    auto segment = std::make_shared<Segment>(env_.disk, folder_, first(), layout);
+    auto segment = std::make_shared<Segment>(env_.disk, directory_, first(), layout);
     // This builds its index too.
     const std::optional<Segment::Located> end = MORTAR_TRY(segment->locate(fiber, last_));
     if (!end) return make_error(ErrorCode::IO_ERROR, segment->path() + ": reads differ");
     segment->set_size(end->end_offset);
     segment->close_file();
-    MORTAR_TRY(publish_file(fiber, env_.disk, folder_, NEXT_START_FILE_NAME, START_FILE_NAME));
+    MORTAR_TRY(publish_file(fiber, env_.disk, directory_, NEXT_START_FILE_NAME, START_FILE_NAME));
     return segment;
 }
 

@@ -16,8 +16,8 @@ namespace mortar {
 class SegmentSplit {
   public:
     // The copy takes the records after `start` up to `last`, which ends their segment.
-    SegmentSplit(Env& env, std::string folder, LogStart start, Sequence last)
-        : env_(env), folder_(std::move(folder)), start_(std::move(start)), last_(last) {}
+    SegmentSplit(Env& env, std::string directory, LogStart start, Sequence last)
+        : env_(env), directory_(std::move(directory)), start_(std::move(start)), last_(last) {}
 
     // Changes nothing that recovery reads. may_go_on is asked between the steps, and last of all.
     Result<void> prepare(Fiber& fiber, LogReader& log,
@@ -31,7 +31,7 @@ class SegmentSplit {
     Sequence first() const { return start_.trimmed.last.next(); }
 
     Env& env_;
-    std::string folder_;
+    std::string directory_;
     LogStart start_;
     Sequence last_;
     std::optional<SegmentRewrite> copy_;

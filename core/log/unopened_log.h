@@ -9,8 +9,8 @@ namespace mortar {
 
 class UnopenedLog final : public PartitionLog {
   public:
-    UnopenedLog(Env& env, std::string folder, Error error)
-        : env_(env), folder_(std::move(folder)), failure_(std::move(error)) {}
+    UnopenedLog(Env& env, std::string directory, Error error)
+        : env_(env), directory_(std::move(directory)), failure_(std::move(error)) {}
 
     Result<Sequence> append(const Record&) override { return closed_error(); }
     Result<void> append_bytes(ByteSpan, const std::function<void(const Record&)>&) override {
@@ -57,16 +57,16 @@ class UnopenedLog final : public PartitionLog {
     Result<void> make_durable(Fiber&) override { return closed_error(); }
     Result<void> close(Fiber&) override { return {}; }
     Result<void> remove_files(Fiber& fiber) override {
-        return remove_log_files(fiber, env_, folder_);
+        return remove_log_files(fiber, env_, directory_);
     }
 
   private:
     Error closed_error() const {
-        return make_error(ErrorCode::LOG_CLOSED, folder_ + ": " + failure_->to_string());
+        return make_error(ErrorCode::LOG_CLOSED, directory_ + ": " + failure_->to_string());
     }
 
     Env& env_;
-    std::string folder_;
+    std::string directory_;
     std::optional<Error> failure_;
 };
 

@@ -18,7 +18,7 @@ LogOpener::LogOpener(Env& env, LogOptions options, BeforeRepair before_repair, O
       tails_(std::make_shared<TailBudget>(options_.shared.tail_bytes_max)) {}
 
 Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSynced& known) {
-    const std::string folder = partition_folder(key);
+    const std::string directory = partition_folder(key);
     OpenedLog opened;
     opened.log = MORTAR_TRY(open_log(fiber, key, known));
     opened.known_committed = opened.log->trimmed().last;
@@ -27,7 +27,7 @@ Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSyn
     // A quarantined partition is served by nobody, so nobody asks its windows.
     if (opened.log->faulty_from().has_value()) return opened;
     Result<OpenedWindows> windows =
-        open_windows(fiber, env_, folder, *opened.log, opened.log->flushed_sequence());
+        open_windows(fiber, env_, directory, *opened.log, opened.log->flushed_sequence());
     if (windows.ok()) {
         opened.windows = std::move(windows->windows);
         opened.spans = std::move(windows->spans);
@@ -50,15 +50,15 @@ Result<OpenedLog> LogOpener::open(Fiber& fiber, PartitionKey key, const KnownSyn
 
 Result<std::unique_ptr<PartitionLog>> LogOpener::open_log(Fiber& fiber, PartitionKey key,
                                                           const KnownSynced& known) {
-    const std::string folder = partition_folder(key);
-    if (open_log_) return open_log_(fiber, folder, log_name(key));
+    const std::string directory = partition_folder(key);
+    if (open_log_) return open_log_(fiber, directory, log_name(key));
     LogOptions options = options_;
     options.before_repair = [this, key](Fiber& at) {
         return before_repair_ ? before_repair_(at, key) : Result<void>();
     };
     options.known_synced = known;
     options.key = key;
-    return PartitionLog::open(fiber, env_, folder, log_name(key), std::move(options), tails_);
+    return PartitionLog::open(fiber, env_, directory, log_name(key), std::move(options), tails_);
 }
 
 std::shared_ptr<PartitionLog> LogOpener::placeholder(PartitionKey key, const Error& error) {

@@ -16,7 +16,7 @@ class LogOpener {
   public:
     using BeforeRepair = std::function<Result<void>(Fiber&, PartitionKey)>;
     using OpenLog = std::function<Result<std::unique_ptr<PartitionLog>>(
-        Fiber& fiber, const std::string& folder, const std::string& name)>;
+        Fiber& fiber, const std::string& directory, const std::string& name)>;
     // open_log: for tests; null opens the log on disk.
     LogOpener(Env& env, LogOptions options, BeforeRepair before_repair, OpenLog open_log);
 

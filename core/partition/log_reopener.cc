@@ -272,9 +272,9 @@ Result<void> LogReopener::move_start(Fiber& fiber, Partition& partition, const L
     Result<void> written = partition.close_log(fiber);
     partition.end_log();
     if (partition.is_closed()) return written;  // it is opened again for that
-    const std::string folder = partition_folder(partition.key());
+    const std::string directory = partition_folder(partition.key());
     if (written.ok()) written = create_log_directory(fiber, env_.disk, partition, find_);
-    if (written.ok()) written = write_log_start(fiber, env_.disk, folder, start);
+    if (written.ok()) written = write_log_start(fiber, env_.disk, directory, start);
     if (written.ok() && !partition.is_quarantined()) {
         // This tells recovery that the start is durable, and saves it another sync.
         LogProgress& progress = opener_.options().journal->table().at(partition.key()).progress;

@@ -57,11 +57,11 @@ void WindowSchedule::on_saved(Sequence through) {
     may_have_file_ = true;
 }
 
-void WindowSchedule::remove_file(Fiber& fiber, Disk& disk, const std::string& folder,
+void WindowSchedule::remove_file(Fiber& fiber, Disk& disk, const std::string& directory,
                                  Sequence trimmed) {
     saved_ = std::min(saved_, trimmed);
     const Result<void> removed =
-        disk.remove(fiber, join_path(folder, std::string(WINDOW_FILE_NAME)));
+        disk.remove(fiber, join_path(directory, std::string(WINDOW_FILE_NAME)));
     may_have_file_ = !removed.ok() && !removed.is(ErrorCode::NOT_FOUND);
 }
 

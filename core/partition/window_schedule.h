@@ -23,7 +23,7 @@ class WindowSchedule {
     // The start file has superseded the file, or trims have left too few records for a file of this size.
     bool is_file_obsolete(const PartitionLog& log, std::uint64_t windows_bytes) const;
     // After a failure, the next call tries again.
-    void remove_file(Fiber& fiber, Disk& disk, const std::string& folder, Sequence trimmed);
+    void remove_file(Fiber& fiber, Disk& disk, const std::string& directory, Sequence trimmed);
 
   private:
     Sequence saved_;

@@ -23,9 +23,9 @@ constexpr std::uint64_t EMPTY_SEGMENT_BYTES = PAGE_BYTES + 16;
 // What is corrupt (the journal, the metadata, or a log by its name), with a place for people.
 using Findings = std::map<std::string, std::string, std::less<>>;
 
-std::vector<std::string> names_ending(const Image& image, const std::string& folder,
+std::vector<std::string> names_ending(const Image& image, const std::string& directory,
                                       std::string_view ending) {
-    std::vector<std::string> names = image.names(folder);
+    std::vector<std::string> names = image.names(directory);
     std::erase_if(names, [ending](const std::string& name) { return !name.ends_with(ending); });
     std::ranges::sort(names);
     return names;
@@ -94,21 +94,21 @@ class StartSurvey {
     }
 
     // The last segment, from the checkpoint on.
-    void survey_log(const std::string& folder) {
+    void survey_log(const std::string& directory) {
         constexpr std::uint64_t DURABLE_OFFSET_AT = 17;
         constexpr std::uint64_t HEAD_SIZE = 6;
-        const std::optional<PartitionKey> key = log_of_folder(folder);
-        const std::vector<std::string> names = names_ending(image_, folder, ".seg");
+        const std::optional<PartitionKey> key = log_of_folder(directory);
+        const std::vector<std::string> names = names_ending(image_, directory, ".seg");
         if (!key || names.empty()) return;
         // A log that still has its first record loses nothing with its start file, which is removed with a plain warning.
         if (number_in(names.front()) > 1)
-            note(log_name(*key), folder + "/start.mqs", 0, UINT64_MAX);
+            note(log_name(*key), directory + "/start.mqs", 0, UINT64_MAX);
         const std::uint64_t base = number_in(names.back());
-        if (base <= read_start_file(image_, folder + "/start.mqs").sequence) return;
+        if (base <= read_start_file(image_, directory + "/start.mqs").sequence) return;
         const ByteVector offset =
-            image_.read(folder + "/checkpoint.mqc", DURABLE_OFFSET_AT, sizeof(std::uint32_t));
+            image_.read(directory + "/checkpoint.mqc", DURABLE_OFFSET_AT, sizeof(std::uint32_t));
         const bool is_covered = checkpointed_through(image_, *key).value >= base;
-        note(log_name(*key), folder + "/" + names.back(),
+        note(log_name(*key), directory + "/" + names.back(),
              is_covered ? HEAD_SIZE + ByteReader(offset).u32() : 0, UINT64_MAX);
     }
 

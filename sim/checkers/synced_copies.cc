@@ -11,8 +11,9 @@ bool SyncedCopies::is_on_disk(std::size_t broker, PartitionKey log, Sequence seq
     // Where nobody has kept the trimmed records, the start file stands for them.
     if (const Image& image = world_.durable[broker];
         image.trimmed == nullptr && record == nullptr) {
-        const std::string folder = partition_folder(log.topic_id.value, log.partition.value);
-        if (sequence.value <= read_start_file(image, folder + "/start.mqs").sequence) return true;
+        const std::string directory = partition_folder(log.topic_id.value, log.partition.value);
+        if (sequence.value <= read_start_file(image, directory + "/start.mqs").sequence)
+            return true;
     }
     if (!world_.corruptions.affects(broker, log)) return false;
     SalvagedRecords& salvaged = *world_.corruptions.salvaged(broker);

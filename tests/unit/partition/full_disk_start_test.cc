@@ -15,10 +15,10 @@ TEST(StartOnAFullDisk, leaves_a_log_without_room_closed_until_there_is_some) {
     topic.topic_id = TopicId(1);
     topic.partition_count = 2;
     bool has_room = false;
-    const auto open_log = [&](Fiber& fiber, const std::string& folder,
+    const auto open_log = [&](Fiber& fiber, const std::string& directory,
                               const std::string& name) -> Result<std::unique_ptr<PartitionLog>> {
-        if (folder == "topics/1/0" && !has_room) return make_error(ErrorCode::NO_SPACE);
-        return PartitionLog::open(fiber, life.env, folder, name, {},
+        if (directory == "topics/1/0" && !has_room) return make_error(ErrorCode::NO_SPACE);
+        return PartitionLog::open(fiber, life.env, directory, name, {},
                                   std::make_shared<TailBudget>());
     };
     PartitionTable table(life.env, open_log);

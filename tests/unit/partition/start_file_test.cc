@@ -41,11 +41,11 @@ class StartFileBetweenReads : public ::testing::Test {
 
     void expect_start_and_quarantine(const std::function<void()>& fault) {
         bool has_struck = false;
-        const auto open_log = [&](Fiber& fiber, const std::string& folder,
+        const auto open_log = [&](Fiber& fiber, const std::string& directory,
                                   const std::string& name) {
-            auto log = PartitionLog::open(fiber, life.env, folder, name, {},
+            auto log = PartitionLog::open(fiber, life.env, directory, name, {},
                                           std::make_shared<TailBudget>());
-            if (folder == "topics/1/0" && !std::exchange(has_struck, true)) fault();
+            if (directory == "topics/1/0" && !std::exchange(has_struck, true)) fault();
             return log;
         };
         ASSERT_TRUE(life.run([&](Fiber& fiber) {

@@ -77,9 +77,8 @@ struct World : testing::FakeWorld {
         return outcome;
     }
 
-    PartitionTable table{env, [this](Fiber& fiber, const std::string& folder, const std::string&) {
-                             return logs.open(fiber, folder);
-                         }};
+    PartitionTable table{env, [this](Fiber& fiber, const std::string& directory,
+                                     const std::string&) { return logs.open(fiber, directory); }};
     SoleNode sole_node;
     WallClock wall;
     Env wall_env{wall, scheduler, net, disk, rng, log};

@@ -15,10 +15,10 @@ class CorruptionChecker : public ClusterFixture {
     void write(const std::string& path, const std::string& text = std::string(FILE_BYTES, 'x')) {
         const auto job = [&](Fiber& fiber) -> Result<void> {
             const std::size_t slash = path.rfind('/');
-            const std::string folder = slash == std::string::npos ? "" : path.substr(0, slash);
-            if (!folder.empty()) MORTAR_TRY(make_folders_durably(fiber, disk, folder));
+            const std::string directory = slash == std::string::npos ? "" : path.substr(0, slash);
+            if (!directory.empty()) MORTAR_TRY(make_folders_durably(fiber, disk, directory));
             MORTAR_TRY(write_new_file(fiber, disk, path, as_byte_span(text)));
-            return disk.sync_folder(fiber, folder);
+            return disk.sync_folder(fiber, directory);
         };
         ASSERT_TRUE(cluster.call(broker.node(), "a write", job).ok());
     }

@@ -42,14 +42,14 @@ void SimBucket::put(const std::string& name, const ObjectBytes& bytes) {
     last_puts_[name] = bytes;
 }
 
-void SimBucket::damage(const std::string& name, Damage damage, Rng& rng) {
+void SimBucket::corrupt(const std::string& name, Corruption corruption, Rng& rng) {
     Object& object = objects_.at(name);
     ByteVector bytes = *object.written;
-    if (damage == Damage::LOST && !never_lost.empty() && name.starts_with(never_lost))
-        damage = Damage::FLIPPED;
-    if (damage == Damage::FLIPPED) flip_object_bit(bytes, rng);
-    if (damage == Damage::CUT_SHORT) bytes.resize(rng.below(bytes.size()));
-    object.served = damage == Damage::LOST ? nullptr : std::make_shared<ByteVector>(bytes);
+    if (corruption == Corruption::LOST && !never_lost.empty() && name.starts_with(never_lost))
+        corruption = Corruption::FLIPPED;
+    if (corruption == Corruption::FLIPPED) flip_object_bit(bytes, rng);
+    if (corruption == Corruption::CUT_SHORT) bytes.resize(rng.below(bytes.size()));
+    object.served = corruption == Corruption::LOST ? nullptr : std::make_shared<ByteVector>(bytes);
 }
 
 void SimBucket::mend(std::string_view name) {
@@ -177,7 +177,7 @@ void SimStore::put_astray(const StoreEvent& event) {
     private_bucket_.put(event.name, event.bytes);
     if (bucket_->find(event.name) != nullptr) return;
     bucket_->put(event.name, event.bytes);
-    bucket_->damage(event.name, SimBucket::Damage::LOST, rng_);
+    bucket_->corrupt(event.name, SimBucket::Corruption::LOST, rng_);
     strayed_.push_back(event.name);
 }
 

@@ -45,7 +45,7 @@ class SimBucket {
         ObjectBytes served;  // other bytes while it is corrupt, and null while it is lost
         bool is_intact() const { return served == written; }
     };
-    enum class Damage : std::uint8_t { LOST, FLIPPED, CUT_SHORT };
+    enum class Corruption : std::uint8_t { LOST, FLIPPED, CUT_SHORT };
     using Observer = std::function<void(const StoreEvent&)>;
 
     const std::map<std::string, Object, std::less<>>& objects() const { return objects_; }
@@ -57,7 +57,7 @@ class SimBucket {
     void remove(const std::string& name) { objects_.erase(name); }
 
     // The object must exist. It stays so until it is mended, replaced or removed.
-    void damage(const std::string& name, Damage damage, Rng& rng);
+    void corrupt(const std::string& name, Corruption corruption, Rng& rng);
     // An operator restores it, unless it was removed meanwhile.
     void mend(std::string_view name);
 

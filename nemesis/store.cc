@@ -111,7 +111,7 @@ class StoreRot final : public StoreNemesis {
             if (rng.one_in(one_in)) names.push_back(entry.first);
         }
         for (const std::string& name : names) {
-            bucket->damage(name, static_cast<SimBucket::Damage>(rng.below(3)), rng);
+            bucket->corrupt(name, static_cast<SimBucket::Corruption>(rng.below(3)), rng);
             scene.world.after(duration, [bucket, name] { bucket->mend(name); });
         }
         return !names.empty();

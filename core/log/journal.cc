@@ -44,10 +44,11 @@ Journal::~Journal() = default;
 Result<void> Journal::recover(Fiber& fiber, const BeforeRepair& before_repair) {
     MORTAR_ASSERT(!file_.has_value());
     RecoveredJournal found = MORTAR_TRY(recover_journal(fiber, env_.disk));
-    if (found.loss != JournalLoss::NONE) MORTAR_TRY(before_repair(fiber, found.loss, found.damage));
-    if (found.loss == JournalLoss::NONE && !found.damage.empty()) {
+    if (found.loss != JournalLoss::NONE)
+        MORTAR_TRY(before_repair(fiber, found.loss, found.finding));
+    if (found.loss == JournalLoss::NONE && !found.finding.empty()) {
         raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN,
-                    {{"found", found.damage}, {"unfinished", "true"}});
+                    {{"found", found.finding}, {"unfinished", "true"}});
     }
     if (found.loss == JournalLoss::MANIFEST)
         MORTAR_TRY(make_folders_durably(fiber, env_.disk, JOURNAL_DIRECTORY));

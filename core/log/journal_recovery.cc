@@ -85,10 +85,10 @@ class JournalReader {
         std::size_t section_count = 0;
     };
 
-    void note(JournalLoss loss, std::string damage) {
+    void note(JournalLoss loss, std::string finding) {
         if (loss <= found_.loss) return;
         found_.loss = loss;
-        found_.damage = std::move(damage);
+        found_.finding = std::move(finding);
     }
 
     // Ascending.
@@ -207,7 +207,7 @@ class JournalReader {
         MORTAR_SOMETIMES(is_unfinished, "journal: the last round was never completed");
         MORTAR_SOMETIMES(!is_unfinished, "journal: the last round is torn");
         if (!is_unfinished) return note(JournalLoss::TORN_TAIL, std::move(torn));
-        if (found_.loss == JournalLoss::NONE) found_.damage = std::move(torn);
+        if (found_.loss == JournalLoss::NONE) found_.finding = std::move(torn);
     }
 
     Disk& disk_;

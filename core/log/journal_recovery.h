@@ -32,7 +32,7 @@ struct RecoveredJournal {
     std::uint64_t end_offset = FIRST_ROUND_OFFSET;
     std::uint64_t round_bytes = 0;
     JournalLoss loss = JournalLoss::NONE;
-    std::string damage;  // the most severe finding, for people; without a loss, an unfinished round
+    std::string finding;  // the most severe one, for people; without a loss, an unfinished round
 };
 
 Result<RecoveredJournal> recover_journal(Fiber& fiber, Disk& disk);

@@ -141,13 +141,13 @@ Result<void> NodeStorage::forget_removed_logs(Fiber& fiber) {
 
 // Nothing says whose records the lost rounds held. Peers have them; a single node must not serve what is left as if it were all.
 Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
-                                          const std::string& damage) {
+                                          const std::string& finding) {
     has_journal_loss_ = true;
     if (loss == JournalLoss::MANIFEST) is_progress_void_ = true;
     if (loss == JournalLoss::TORN_TAIL) {
-        raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN, {{"found", damage}});
+        raise_alarm(env_.log, Alarm::JOURNAL_TAIL_TORN, {{"found", finding}});
     } else {
-        raise_alarm(env_.log, Alarm::JOURNAL_DAMAGED, {{"found", damage}});
+        raise_alarm(env_.log, Alarm::JOURNAL_DAMAGED, {{"found", finding}});
     }
     if (has_vote_in_cluster() && can_be_repaired()) {
         const PartitionKey all =
@@ -160,7 +160,8 @@ Result<void> NodeStorage::on_journal_loss(Fiber& fiber, JournalLoss loss,
     if (!accepted.is(ErrorCode::NOT_FOUND)) return accepted;
     return make_error(
         ErrorCode::DAMAGED,
-        damage + ", so acknowledged messages may be lost. To start without them, create the file " +
+        finding +
+            ", so acknowledged messages may be lost. To start without them, create the file " +
             ACCEPT_LOSS_FILE_NAME + " in the data directory");
 }
 

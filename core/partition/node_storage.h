@@ -82,7 +82,7 @@ class NodeStorage {
     void save_progress(Fiber& fiber);
     Result<void> forget_removed_logs(Fiber& fiber);
     Result<void> mark_torn_tail(Fiber& fiber, PartitionKey key);
-    Result<void> on_journal_loss(Fiber& fiber, JournalLoss loss, const std::string& damage);
+    Result<void> on_journal_loss(Fiber& fiber, JournalLoss loss, const std::string& finding);
     Result<void> save_deletion(Fiber& fiber);
     Result<void> find_orphans(Fiber& fiber);
 

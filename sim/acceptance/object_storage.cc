@@ -149,7 +149,7 @@ class ObjectStorageTest {
         const std::vector<SeenEntry> objects = topic.objects();
         MORTAR_TRY(cluster_.expect(Got(objects.size()) >= 3, "the messages fill three objects"));
         const SeenEntry& lost = objects[1 + rng_.below(objects.size() - 2)];
-        const Sequence unreadable(damage(lost));
+        const Sequence unreadable(corrupt(lost));
         const Result<void> read = topic.read(Sequence(1), topic.last());
         MORTAR_TRY(cluster_.expect(!read.ok() &&
                                        read.error().detail.find(lost.name) != std::string::npos &&
@@ -157,7 +157,7 @@ class ObjectStorageTest {
                                    "a read of a lost object fails with its name, and not with " +
                                        (read.ok() ? "OK" : read.error().to_string())));
         MORTAR_TRY(cluster_.expect(Got(topic.next_to_read()) == unreadable,
-                                   "all messages before the damage are read"));
+                                   "all messages before the corruption are read"));
         MORTAR_TRY(topic.read(Sequence(lost.last + 1), topic.last()));
         MORTAR_TRY(cluster_.expect(!cluster_.leader()->is_healthy(), "health shows a lost object"));
         if (rng_.one_in(2)) cluster_.restart(*cluster_.leader());
@@ -173,9 +173,9 @@ class ObjectStorageTest {
     }
 
     // Returns the first sequence that cannot be read.
-    std::uint64_t damage(const SeenEntry& entry) {
+    std::uint64_t corrupt(const SeenEntry& entry) {
         while (true) {
-            bucket_->damage(entry.name, static_cast<SimBucket::Damage>(rng_.below(3)), rng_);
+            bucket_->corrupt(entry.name, static_cast<SimBucket::Corruption>(rng_.below(3)), rng_);
             const SimBucket::Object& object = *bucket_->find(entry.name);
             if (object.served == nullptr) return entry.first;
             const auto intact_bytes = static_cast<std::uint64_t>(

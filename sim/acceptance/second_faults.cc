@@ -27,7 +27,7 @@ constexpr std::array CORRUPT_ENDINGS = {".jnl", ".jnl", "manifest", ".seg", ".se
 
 struct FileFaultPlan {
     std::string_view ending;
-    FileCorruption damage = FileCorruption::REMOVED;
+    FileCorruption corruption = FileCorruption::REMOVED;
     bool operator==(const FileFaultPlan&) const = default;
 };
 
@@ -64,17 +64,17 @@ Result<void> remove_file(Site& site, BrokerNode& broker, const std::string& path
 }
 
 Result<void> corrupt_file(Site& site, BrokerNode& broker, const std::string& path,
-                          FileCorruption damage) {
-    if (damage == FileCorruption::REMOVED) return remove_file(site, broker, path);
+                          FileCorruption corruption) {
+    if (corruption == FileCorruption::REMOVED) return remove_file(site, broker, path);
     SimDisk& disk = broker.node().disk();
     const ByteVector bytes = disk.durable_read(path).value();
     const std::size_t used = as_string_view(bytes).find_last_not_of('\0') + 1;
     if (used <= VERSION_END) return {};
     const std::uint64_t offset = VERSION_END + site.cluster().rng().below(used - VERSION_END);
     const std::uint64_t block = offset / PAGE_BYTES * PAGE_BYTES;
-    if (damage == FileCorruption::TRUNCATED) {
+    if (corruption == FileCorruption::TRUNCATED) {
         disk.shorten(path, block);
-    } else if (damage == FileCorruption::ZEROED) {
+    } else if (corruption == FileCorruption::ZEROED) {
         disk.overwrite(path, block, ByteVector(bytes.size() - block));
     } else {
         disk.overwrite(path, offset, ByteVector{bytes[offset] ^ std::byte{1}});
@@ -83,14 +83,14 @@ Result<void> corrupt_file(Site& site, BrokerNode& broker, const std::string& pat
 }
 
 // The node of the second fault is the only one of the two that has the newest messages.
-Result<void> expect_no_leader_without_them(Site& site, BrokerNode& damaged, BrokerNode& behind,
+Result<void> expect_no_leader_without_them(Site& site, BrokerNode& corrupted, BrokerNode& behind,
                                            const std::vector<std::string>& topics,
                                            const std::string& fault) {
     DrillCluster& cluster = site.cluster();
-    cluster.start(damaged);
+    cluster.start(corrupted);
     cluster.start(behind);
     cluster.wait(ELECTION_WAIT);
-    cluster.start(cluster.third(damaged, behind));
+    cluster.start(cluster.third(corrupted, behind));
     const Result<BrokerNode*> leader = cluster.await_healthy();
     MORTAR_TRY(cluster.expect(Got(leader).ok(), "a cluster becomes healthy after " + fault));
     for (const std::string& topic : topics)
@@ -114,8 +114,8 @@ Result<void> corrupt_files(Site& site, std::vector<std::string>& topics,
     DrillCluster& cluster = site.cluster();
     Rng& rng = cluster.rng();
     BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
-    BrokerNode& damaged = cluster.draw_other(behind);
-    BrokerNode& absent = cluster.third(damaged, behind);
+    BrokerNode& corrupted = cluster.draw_other(behind);
+    BrokerNode& absent = cluster.third(corrupted, behind);
     cluster.kill(behind);
     if (plans.front().ending == ".mml" || rng.one_in(2)) {
         topics.push_back(fmt::format("new{}", topics.size()));
@@ -127,22 +127,23 @@ Result<void> corrupt_files(Site& site, std::vector<std::string>& topics,
         cluster.wait(MANIFEST_WAIT);
     Site::power_off(absent);
     if (rng.one_in(2)) tear_journal(absent);
-    if (rng.one_in(4)) MORTAR_TRY(site.stop(damaged));
-    cluster.kill(damaged);
-    std::string fault = "faults on " + damaged.name() + ":";
+    if (rng.one_in(4)) MORTAR_TRY(site.stop(corrupted));
+    cluster.kill(corrupted);
+    std::string fault = "faults on " + corrupted.name() + ":";
     for (const FileFaultPlan& plan : plans) {
-        const std::optional<std::string> path = draw_file(rng, damaged.node().disk(), plan.ending);
+        const std::optional<std::string> path =
+            draw_file(rng, corrupted.node().disk(), plan.ending);
         if (!path) continue;
-        fault +=
-            fmt::format(" {} {}", *path, CORRUPTION_NAMES[static_cast<std::size_t>(plan.damage)]);
-        MORTAR_TRY(corrupt_file(site, damaged, *path, plan.damage));
+        fault += fmt::format(" {} {}", *path,
+                             CORRUPTION_NAMES[static_cast<std::size_t>(plan.corruption)]);
+        MORTAR_TRY(corrupt_file(site, corrupted, *path, plan.corruption));
     }
     cluster.tell(fault);
-    MORTAR_TRY(expect_no_leader_without_them(site, damaged, behind, topics, fault));
+    MORTAR_TRY(expect_no_leader_without_them(site, corrupted, behind, topics, fault));
     // The scrub finds what no start reads, and only then is the fault budget whole.
     cluster.wait(seconds(3));
     MORTAR_TRY(cluster.await_healthy());
-    return cluster.expect(site.holds_acknowledged(damaged), "a node is repaired after " + fault);
+    return cluster.expect(site.holds_acknowledged(corrupted), "a node is repaired after " + fault);
 }
 
 // The topic's creation is the last record of the metadata, and its message the last round of the journal.
@@ -150,20 +151,20 @@ Result<void> lose_every_trace_of_a_topic(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& torn = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& behind = cluster.draw_other(torn);
-    BrokerNode& damaged = cluster.third(torn, behind);
+    BrokerNode& corrupted = cluster.third(torn, behind);
     cluster.kill(behind);
     MORTAR_TRY(cluster.create_topic("young"));
     MORTAR_TRY(site.publish("young"));
     Site::power_off(torn);
-    Site::power_off(damaged);
-    SimDisk& disk = damaged.node().disk();
+    Site::power_off(corrupted);
+    SimDisk& disk = corrupted.node().disk();
     for (const std::string& path : {newest_metadata_log(disk), newest_journal_file(disk)}) {
         const std::uint64_t end = written_bytes(disk.durable_read(path).value());
         // A file that was just started has only its header.
         if (end > PAGE_BYTES) disk.flip_bit(path, end - 1, 0);
     }
     tear_journal(torn);
-    return expect_no_leader_without_them(site, damaged, behind, {"young"},
+    return expect_no_leader_without_them(site, corrupted, behind, {"young"},
                                          "the tails of metadata and journal were lost");
 }
 
@@ -232,16 +233,16 @@ Result<void> corrupt_every_replica(Site& site) {
 Result<void> lose_the_log_after_a_snapshot(Site& site, const std::string& altered) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& behind = cluster.draw_other(*MORTAR_TRY(cluster.await_healthy()));
-    BrokerNode& damaged = cluster.draw_other(behind);
-    const SimDisk& disk = damaged.node().disk();
+    BrokerNode& corrupted = cluster.draw_other(behind);
+    const SimDisk& disk = corrupted.node().disk();
     cluster.kill(behind);
     for (const std::string before = newest_metadata_log(disk); newest_metadata_log(disk) == before;)
         MORTAR_TRY(cluster.manage(altered, {wire::ManageAction::ALTER, UINT8_MAX}));
     MORTAR_TRY(cluster.create_topic("newest"));
-    Site::power_off(cluster.third(damaged, behind));
-    cluster.kill(damaged);
-    MORTAR_TRY(site.remove(damaged, newest_metadata_log(disk)));
-    return expect_no_leader_without_them(site, damaged, behind, {"newest"},
+    Site::power_off(cluster.third(corrupted, behind));
+    cluster.kill(corrupted);
+    MORTAR_TRY(site.remove(corrupted, newest_metadata_log(disk)));
+    return expect_no_leader_without_them(site, corrupted, behind, {"newest"},
                                          "the newest metadata log was lost");
 }
 

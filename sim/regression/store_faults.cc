@@ -122,7 +122,7 @@ Result<void> lose_an_object_that_nobody_reads(Site& site) {
                               "an audit of a complete store reports nothing"));
 
     const std::string& lost = objects[objects.size() / 2].name;
-    bucket->damage(lost, SimBucket::Damage::LOST, cluster.rng());
+    bucket->corrupt(lost, SimBucket::Corruption::LOST, cluster.rng());
     MORTAR_TRY(cluster.await("the leader reports the missing object by its name",
                              TieredTopic::WORK_WITHIN,
                              [&] { return reported_object_fault(leader).contains(lost); }));

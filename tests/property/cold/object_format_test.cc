@@ -48,7 +48,7 @@ ByteVector bytes_of(const BuiltObject& object, std::size_t block) {
     return {bytes.begin(), bytes.end()};
 }
 
-void damage(ByteVector& bytes) {
+void corrupt(ByteVector& bytes) {
     if (below(4) == 0) return bytes.resize(below(bytes.size()));
     bytes.at(below(bytes.size())) ^= static_cast<std::byte>(1 + below(255));
 }
@@ -77,9 +77,9 @@ RC_GTEST_PROP(ObjectFormat, blocks_have_the_records_and_the_aborts_that_overlap_
     RC_ASSERT(records == sample.records);
 }
 
-RC_GTEST_PROP(ObjectFormat, any_damage_is_noticed, ()) {
+RC_GTEST_PROP(ObjectFormat, any_corruption_is_noticed, ()) {
     ByteVector bytes = *any_object().object.bytes;
-    damage(bytes);
+    corrupt(bytes);
     RC_ASSERT(!describe_object(bytes).ok());
 }
 
@@ -87,7 +87,7 @@ RC_GTEST_PROP(ObjectFormat, a_malformed_block_with_the_right_checksum_is_refused
     BuiltObject object = any_object().object;
     const std::size_t index = below(object.entry.blocks.size());
     ByteVector bytes = bytes_of(object, index);
-    damage(bytes);
+    corrupt(bytes);
     BlockEntry& entry = object.entry.blocks[index];
     entry.crc = crc32c(bytes);
     const Result<ColdBlock> block = ColdBlock::decode(object.entry, index, bytes);
@@ -96,10 +96,10 @@ RC_GTEST_PROP(ObjectFormat, a_malformed_block_with_the_right_checksum_is_refused
         RC_ASSERT(block->record(block->index_of(each)).covers(each));
 }
 
-RC_GTEST_PROP(ObjectFormat, a_damaged_entry_is_refused_or_usable, ()) {
+RC_GTEST_PROP(ObjectFormat, a_corrupt_entry_is_refused_or_usable, ()) {
     const BuiltObject object = any_object().object;
     ByteVector bytes = encode_entry(object.entry);
-    damage(bytes);
+    corrupt(bytes);
     const Result<ObjectEntry> entry = decode_entry(bytes);
     if (!entry.ok()) return;
     RC_ASSERT(decode_entry(encode_entry(*entry)).value() == *entry);

@@ -125,7 +125,7 @@ TEST_F(ColdGroups, a_group_waits_at_a_missing_object_and_makes_no_dead_letter) {
             return each.first.find("/data/") != std::string::npos;
         });
         Rng rng = app.env().rng.stream("test");
-        bucket->damage(lost->first, sim::SimBucket::Damage::LOST, rng);
+        bucket->corrupt(lost->first, sim::SimBucket::Corruption::LOST, rng);
         client::Consumer consumer(env, link_options("c"), {"t", "g"});
         consumer.start();
         EXPECT_EQ(drain(consumer, seconds(100)), Values());
@@ -173,7 +173,7 @@ TEST_F(ColdGroups, a_due_message_that_the_store_withholds_does_not_stop_newer_on
         Rng rng = app.env().rng.stream("test");
         for (const auto& [name, object] : bucket->objects()) {
             if (is_lost && name.find("/data/") != std::string::npos)
-                bucket->damage(name, sim::SimBucket::Damage::LOST, rng);
+                bucket->corrupt(name, sim::SimBucket::Corruption::LOST, rng);
         }
         set_outage(is_lost ? StoreOutage::NONE : StoreOutage::HANGS);
         pause(due_at + seconds(5) - env.clock.now());

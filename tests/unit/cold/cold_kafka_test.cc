@@ -248,7 +248,7 @@ TEST_F(ColdKafka, a_missing_object_is_a_storage_error_and_no_record_is_skipped) 
         wait_until_cold();
         const std::string lost = first_object();
         Rng rng = app.env().rng.stream("test");
-        bucket->damage(lost, sim::SimBucket::Damage::LOST, rng);
+        bucket->corrupt(lost, sim::SimBucket::Corruption::LOST, rng);
         Code code = Code::NONE;
         for (int i = 0; i < 5 && code == Code::NONE; ++i)
             code = fetch({0}).at(0).code;

@@ -6,7 +6,7 @@ namespace mortar::cold_reading_test {
 namespace {
 
 using Origin = LocateRequest::Origin;
-using Damage = sim::SimBucket::Damage;
+using Corruption = sim::SimBucket::Corruption;
 
 struct PositionSink final : MessageSink {
     std::size_t count() const override { return positions.size(); }
@@ -219,14 +219,15 @@ TEST_F(ColdReading, a_missing_or_corrupt_object_is_named_until_it_is_restored) {
         add_plain(100, 100);
         make_cold();
         std::size_t count = 0;
-        for (const Damage damage : {Damage::LOST, Damage::CUT_SHORT, Damage::FLIPPED}) {
+        for (const Corruption corruption :
+             {Corruption::LOST, Corruption::CUT_SHORT, Corruption::FLIPPED}) {
             const ObjectEntry& object = objects[KEY].at(2 * count++);
             const sim::ObjectBytes intact = bucket->find(object.name)->written;
-            ByteVector damaged = *intact;
-            damaged.at(500) ^= std::byte{1};
-            if (damage == Damage::CUT_SHORT) damaged.resize(400);
-            bucket->put(object.name, std::make_shared<ByteVector>(damaged));
-            if (damage == Damage::LOST) bucket->remove(object.name);
+            ByteVector corrupted = *intact;
+            corrupted.at(500) ^= std::byte{1};
+            if (corruption == Corruption::CUT_SHORT) corrupted.resize(400);
+            bucket->put(object.name, std::make_shared<ByteVector>(corrupted));
+            if (corruption == Corruption::LOST) bucket->remove(object.name);
             for (int i = 0; i < 5; ++i, pause(seconds(3))) {
                 const auto read = read_natively({{KEY.partition, object.first()}});
                 ASSERT_TRUE(read.is(ErrorCode::DIVERGENT_COMMITTED));
@@ -249,7 +250,7 @@ TEST_F(ColdReading, a_fault_ends_without_a_reader_when_its_object_is_restored_or
         const std::string& name = objects[KEY].at(0).name;
         for (const bool restores : {true, false}) {
             restart_reader();
-            bucket->damage(name, Damage::LOST, rng);
+            bucket->corrupt(name, Corruption::LOST, rng);
             EXPECT_FALSE(read_one(Sequence(1)).ok());
             pause(seconds(100));
             EXPECT_EQ(cold->status().faulty_object, name);

@@ -109,14 +109,15 @@ TEST_F(SimStoreTest, a_garbled_response_leaves_the_object_intact) {
     EXPECT_EQ(get(other, "a").value(), "abcdef");
 }
 
-TEST_F(SimStoreTest, damage_lasts_until_the_object_is_mended) {
-    using enum SimBucket::Damage;
+TEST_F(SimStoreTest, corruption_lasts_until_the_object_is_mended) {
+    using enum SimBucket::Corruption;
     ASSERT_TRUE(put("a", "abcdef").ok());
     Rng rng(1);
-    for (const SimBucket::Damage damage : {LOST, FLIPPED, CUT_SHORT}) {
-        bucket->damage("a", damage, rng);
+    for (const SimBucket::Corruption corruption : {LOST, FLIPPED, CUT_SHORT}) {
+        bucket->corrupt("a", corruption, rng);
         const Result<std::string> read = get(node, "a");
-        EXPECT_TRUE(damage == LOST ? read.is(ErrorCode::OBJECT_MISSING) : read.value() != "abcdef");
+        EXPECT_TRUE(corruption == LOST ? read.is(ErrorCode::OBJECT_MISSING)
+                                       : read.value() != "abcdef");
         bucket->mend("a");
         EXPECT_EQ(get(node, "a").value(), "abcdef");
     }

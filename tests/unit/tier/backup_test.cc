@@ -145,11 +145,12 @@ TEST_F(TierBackup, holds_no_later_topic_while_it_copies_objects) {
 }
 
 TEST_F(TierBackup, fails_at_a_bad_object_and_names_it) {
-    using Damage = sim::SimBucket::Damage;
+    using Corruption = sim::SimBucket::Corruption;
     const std::string name = objects().at(1).text();
     Rng rng(1);
-    for (const Damage damage : {Damage::LOST, Damage::FLIPPED, Damage::CUT_SHORT}) {
-        bucket->damage(name, damage, rng);
+    for (const Corruption corruption :
+         {Corruption::LOST, Corruption::FLIPPED, Corruption::CUT_SHORT}) {
+        bucket->corrupt(name, corruption, rng);
         const Result<void> failed = back_up(true);
         ASSERT_FALSE(failed.ok());
         EXPECT_NE(failed.error().detail.find(name), std::string::npos) << failed.error().detail;

@@ -3,9 +3,9 @@
 
 namespace mortar::tier_test {
 
-class Damage : public TierTest {
+class CorruptTier : public TierTest {
   protected:
-    Damage() : TierTest(1) {}
+    CorruptTier() : TierTest(1) {}
 
     // Flips a bit of that text in the topic's segments, and waits until the node has found that.
     void corrupt(TopicId topic_id, const std::string& text) {
@@ -56,7 +56,7 @@ class Damage : public TierTest {
     }
 };
 
-TEST_F(Damage, a_lost_index_record_is_rebuilt_from_its_object) {
+TEST_F(CorruptTier, a_lost_index_record_is_rebuilt_from_its_object) {
     begin();
     cluster.publish(600);
     ASSERT_TRUE(cluster.drain());
@@ -72,7 +72,7 @@ TEST_F(Damage, a_lost_index_record_is_rebuilt_from_its_object) {
     }
 }
 
-TEST_F(Damage, a_lost_index_record_without_its_object_takes_the_earlier_messages_along) {
+TEST_F(CorruptTier, a_lost_index_record_without_its_object_takes_the_earlier_messages_along) {
     begin();
     cluster.publish(600);
     ASSERT_TRUE(cluster.drain());
@@ -86,7 +86,7 @@ TEST_F(Damage, a_lost_index_record_without_its_object_takes_the_earlier_messages
         run_until([&] { return objects().front().first == lost.last.next(); }, DELETE_DELAY * 10));
 }
 
-TEST_F(Damage, a_corrupt_record_that_was_uploaded_is_no_loss) {
+TEST_F(CorruptTier, a_corrupt_record_that_was_uploaded_is_no_loss) {
     begin({{SETTING_REMOTE_ENABLE, "true"}});
     cluster.publish(600);
     world.run_for(seconds(5));

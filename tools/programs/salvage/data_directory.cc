@@ -172,10 +172,10 @@ Result<void> DataDirectory::read_journal(Fiber& fiber, const Manifest& progress)
     }
     if (!journal.ok()) return journal.error();
     if (journal->loss == JournalLoss::TORN_TAIL) {
-        findings_.notes.push_back(journal->damage +
+        findings_.notes.push_back(journal->finding +
                                   "; a crash leaves that of a write that was never acknowledged");
     } else if (journal->loss != JournalLoss::NONE) {
-        findings_.losses.push_back(journal->damage + ", so any log may lack its last records");
+        findings_.losses.push_back(journal->finding + ", so any log may lack its last records");
     } else if (journal->manifest.last_file < progress.last_file) {
         findings_.losses.emplace_back(
             "journal/ is an old copy, so any log may lack its last records");

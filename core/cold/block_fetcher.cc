@@ -6,7 +6,7 @@
 namespace mortar {
 namespace {
 
-constexpr std::uint32_t FAULTY_RESPONSE_COUNT_MAX = 3;
+constexpr std::uint32_t BAD_RESPONSE_COUNT_MAX = 3;
 constexpr std::uint32_t RUNNING_GET_COUNT_MIN = 4;
 // A GET that takes more than this part of request_timeout counts as slow.
 constexpr std::int64_t SLOW_GET_DIVISOR = 4;
@@ -26,7 +26,7 @@ Result<BlockFetcher::Pending> BlockFetcher::demand(const BlockRef& ref, Sequence
         waiter->awaited_bytes + ref.memory_bytes() > options_.cache_bytes / AWAITED_SHARE_DIVISOR)
         return Pending{env_.clock.now()};
     const Shared request = found == requests_.end() ? add(ref) : found->second;
-    if (request->state == Request::State::FAULTY) return *request->pending.last_failure;
+    if (request->state == Request::State::UNREADABLE) return *request->pending.last_failure;
     request->asked_at = env_.clock.now();
     if (!std::exchange(request->is_awaited, true)) {
         ++awaited_count_;
@@ -56,7 +56,7 @@ void BlockFetcher::fetch_ahead(const BlockRef& ref, std::uint32_t window) {
 
 bool BlockFetcher::is_faulty(const BlockRef& ref) const {
     const auto found = requests_.find(ref);
-    return found != requests_.end() && found->second->state == Request::State::FAULTY;
+    return found != requests_.end() && found->second->state == Request::State::UNREADABLE;
 }
 
 MonoTime BlockFetcher::awaited_since(const BlockRef& ref) const {
@@ -122,7 +122,7 @@ void BlockFetcher::run(Fiber& fiber) {
 void BlockFetcher::wake_resting() {
     while (!resting_.empty() && resting_.begin()->first <= env_.clock.now()) {
         const Shared request = std::move(resting_.extract(resting_.begin()).mapped());
-        if (request->state == Request::State::FAULTY) end(*request);
+        if (request->state == Request::State::UNREADABLE) end(*request);
         if (request->state != Request::State::RESTING) continue;
         request->state = Request::State::QUEUED;
         awaited_.push_back(request);
@@ -255,8 +255,8 @@ void BlockFetcher::on_failed(const Shared& request, Error error) {
     if (is_fault) ++request->fault_count;
     if (!request->is_awaited) return end(*request);
     request->pending.last_failure = std::move(error);
-    if (is_fault && request->fault_count >= FAULTY_RESPONSE_COUNT_MAX) {
-        request->state = Request::State::FAULTY;
+    if (is_fault && request->fault_count >= BAD_RESPONSE_COUNT_MAX) {
+        request->state = Request::State::UNREADABLE;
         request->is_awaited = false;
         --awaited_count_;
         resting_.emplace(deadline_after(env_.clock, options_.fault_memory), request);

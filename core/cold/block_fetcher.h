@@ -50,7 +50,7 @@ class BlockFetcher {
 
   private:
     struct Request {
-        enum class State : std::uint8_t { QUEUED, RUNNING, RESTING, FAULTY, ENDED };
+        enum class State : std::uint8_t { QUEUED, RUNNING, RESTING, UNREADABLE, ENDED };
 
         BlockRef ref;
         std::uint64_t number = 0;
@@ -90,7 +90,7 @@ class BlockFetcher {
     // These two also hold requests that are no longer queued.
     std::deque<Shared> awaited_;
     std::deque<Shared> ahead_;
-    std::multimap<MonoTime, Shared> resting_;  // and the faulty ones
+    std::multimap<MonoTime, Shared> resting_;  // and the unreadable ones
     std::uint64_t last_number_ = 0;
     std::size_t awaited_count_ = 0;
     std::uint64_t miss_count_ = 0;

@@ -36,7 +36,7 @@ struct ColdStatus {
     // How often an object turned out to be missing or corrupt. Each counts at most once a minute.
     std::uint64_t fault_count = 0;
     // The latest of those, until that object has been read again or nobody has asked for it for a while.
-    std::string faulty_object;
+    std::string unreadable_object;
     std::optional<Error> fault;
 };
 

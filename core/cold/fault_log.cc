@@ -8,7 +8,7 @@ namespace {
 constexpr Duration FAULT_LOG_INTERVAL = seconds(60);
 constexpr Duration OVERDUE_LOG_INTERVAL = seconds(10);
 constexpr Duration FAULT_LIFETIME = seconds(600);
-constexpr std::size_t FAULTY_OBJECT_COUNT_MAX = 256;
+constexpr std::size_t UNREADABLE_OBJECT_COUNT_MAX = 256;
 
 }  // namespace
 
@@ -22,12 +22,12 @@ void FaultLog::on_fault(const Place& place, const Error& error) {
         known->second = {place, error, now, known->second.logged_at};
         return;
     }
-    if (faults_.size() >= FAULTY_OBJECT_COUNT_MAX) {
+    if (faults_.size() >= UNREADABLE_OBJECT_COUNT_MAX) {
         std::erase_if(faults_, [&](const auto& each) {
             return now - each.second.logged_at >= FAULT_LOG_INTERVAL;
         });
     }
-    if (faults_.size() >= FAULTY_OBJECT_COUNT_MAX) return;
+    if (faults_.size() >= UNREADABLE_OBJECT_COUNT_MAX) return;
     faults_.insert_or_assign(object, Fault{place, error, now, now});
     ++fault_count_;
     env_.log.error("object_unreadable",
@@ -45,8 +45,8 @@ void FaultLog::on_overdue(const std::string& object, const std::string& reason) 
 void FaultLog::on_read(const BlockRef& block) {
     const auto known = faults_.find(block.object->name);
     if (known == faults_.end()) return;
-    const std::optional<BlockRef>& faulty = known->second.place.block;
-    if (!faulty || faulty->index != block.index) return;
+    const std::optional<BlockRef>& unreadable = known->second.place.block;
+    if (!unreadable || unreadable->index != block.index) return;
     env_.log.info("object_readable_again", {{"object", known->first}});
     faults_.erase(known);
 }
@@ -71,7 +71,7 @@ ColdStatus FaultLog::status() const {
     for (const auto& [object, fault] : faults_) {
         if (!is_open(fault) || fault.met_at < latest) continue;
         latest = fault.met_at;
-        status.faulty_object = object;
+        status.unreadable_object = object;
         status.fault = fault.error;
     }
     return status;

@@ -89,7 +89,7 @@ int on_client_certificate(int is_good, X509_STORE_CTX* store) {
         X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx()));
     ClientVerdict& verdict = *static_cast<ClientVerdict*>(SSL_get_app_data(ssl));
     const X509* const own = X509_STORE_CTX_get0_cert(store);
-    const X509* faulty = X509_STORE_CTX_get_current_cert(store);
+    const X509* rejected = X509_STORE_CTX_get_current_cert(store);
     if (is_good != 0) {
         if (X509_STORE_CTX_get_error_depth(store) > 0) return 1;
         // What the client has sent may continue above the first trusted certificate.
@@ -105,14 +105,14 @@ int on_client_certificate(int is_good, X509_STORE_CTX* store) {
         }
         X509_STORE_CTX_set_error(
             store, trusted_at > 0 ? X509_V_ERR_INVALID_CA : X509_V_ERR_INVALID_NON_CA);
-        faulty = trusted_at > 0 ? anchor : own;
+        rejected = trusted_at > 0 ? anchor : own;
     }
-    if (faulty == nullptr) faulty = own;
+    if (rejected == nullptr) rejected = own;
     verdict.anchor.clear();
     verdict.refusal =
         fmt::format("the client certificate {} is refused: {} {}", quoted_subject(own),
-                    faulty == own ? "it" : "its authority " + quoted_subject(faulty),
-                    fault_text(X509_STORE_CTX_get_error(store), faulty));
+                    rejected == own ? "it" : "its authority " + quoted_subject(rejected),
+                    fault_text(X509_STORE_CTX_get_error(store), rejected));
     return 0;
 }
 

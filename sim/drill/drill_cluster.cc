@@ -27,7 +27,7 @@ std::string describe_health(const DrillCluster::Brokers& brokers) {
             broker->is_ready() ? broker->broker()->node_status().object_store : nullptr;
         if (store == nullptr || !store->has_fault()) continue;
         text += store->is_unproved() ? ", because " + store->tier.leader->unproved
-                : store->cold.fault  ? ", because of " + store->cold.faulty_object
+                : store->cold.fault  ? ", because of " + store->cold.unreadable_object
                                      : ", because of its store: " + store->tier.mismatch +
                                           store->tier.traffic.last_error;
     }

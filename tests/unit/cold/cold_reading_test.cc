@@ -234,7 +234,7 @@ TEST_F(ColdReading, a_missing_or_corrupt_object_is_named_until_it_is_restored) {
                 EXPECT_NE(read.error().detail.find(object.name), std::string::npos);
             }
             EXPECT_EQ(count_lines("object_unreadable"), count);
-            EXPECT_EQ(cold->status().faulty_object, object.name);
+            EXPECT_EQ(cold->status().unreadable_object, object.name);
             bucket->put(object.name, intact);
             pause(options.fault_memory + seconds(1));
             EXPECT_TRUE(read_one(object.first()).ok());
@@ -253,7 +253,7 @@ TEST_F(ColdReading, a_fault_ends_without_a_reader_when_its_object_is_restored_or
             bucket->corrupt(name, Corruption::LOST, rng);
             EXPECT_FALSE(read_one(Sequence(1)).ok());
             pause(seconds(100));
-            EXPECT_EQ(cold->status().faulty_object, name);
+            EXPECT_EQ(cold->status().unreadable_object, name);
             EXPECT_EQ(cold->status().fault_count, 1U);
             restores ? bucket->mend(name) : purge_through(last());
             pause(seconds(10));

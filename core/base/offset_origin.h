@@ -9,22 +9,22 @@ namespace mortar {
 
 struct OffsetOrigin {
     static constexpr std::uint32_t IMPORTED = INT32_MAX;
-    // The marks from here up to IMPORTED are remainders of the replaced offset.
+    // The codes from here up to IMPORTED are remainders of the replaced offset.
     static constexpr std::uint32_t FIRST_REPLACING = 1U << 30;
 
-    std::uint32_t mark = 0;  // 0: a client's, and no imported one is known
+    std::uint32_t code = 0;  // 0: a client's, and no imported one is known
 
     static constexpr OffsetOrigin of_leader_epoch(std::int32_t stored) {
-        const auto mark = static_cast<std::uint32_t>(stored);
-        return {stored > 0 && mark >= FIRST_REPLACING ? mark : 0};
+        const auto code = static_cast<std::uint32_t>(stored);
+        return {stored > 0 && code >= FIRST_REPLACING ? code : 0};
     }
     static constexpr OffsetOrigin replacing(std::uint64_t imported) {
         return {FIRST_REPLACING +
                 static_cast<std::uint32_t>(imported % (IMPORTED - FIRST_REPLACING))};
     }
 
-    constexpr std::int32_t as_leader_epoch() const { return static_cast<std::int32_t>(mark); }
-    constexpr bool is_imported() const { return mark == IMPORTED; }
+    constexpr std::int32_t as_leader_epoch() const { return static_cast<std::int32_t>(code); }
+    constexpr bool is_imported() const { return code == IMPORTED; }
 
     // In all three, `own` is the offset that has this origin.
     constexpr OffsetOrigin after_commit(std::uint64_t own) const {

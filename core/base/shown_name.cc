@@ -7,7 +7,7 @@ namespace mortar::kafka {
 namespace {
 
 constexpr std::string_view BYTE_ESCAPE = "\\x";
-constexpr std::string_view CUT_MARK = "\\#";
+constexpr std::string_view DIGEST_SEPARATOR = "\\#";
 constexpr std::size_t SHOWN_DIGEST_BYTES = 16;
 
 bool needs_escape(std::uint32_t code_point) {
@@ -30,14 +30,14 @@ std::string shown_name(std::string_view name) {
     }
     if (name.size() > SHOWN_NAME_BYTES_MAX) {
         const Sha256Digest digest = sha256(as_byte_span(name));
-        shown.append(CUT_MARK).append(to_hex(ByteSpan(digest).first(SHOWN_DIGEST_BYTES)));
+        shown.append(DIGEST_SEPARATOR).append(to_hex(ByteSpan(digest).first(SHOWN_DIGEST_BYTES)));
     }
     return shown;
 }
 
 NameStart parse_shown_name(std::string_view shown) {
     NameStart start;
-    while (!shown.empty() && !shown.starts_with(CUT_MARK)) {
+    while (!shown.empty() && !shown.starts_with(DIGEST_SEPARATOR)) {
         std::byte byte{};
         const bool is_escape = shown.starts_with(BYTE_ESCAPE) &&
                                from_hex(shown.substr(BYTE_ESCAPE.size(), 2), {&byte, 1});

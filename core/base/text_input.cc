@@ -8,11 +8,11 @@ namespace mortar {
 namespace {
 using namespace std::string_view_literals;
 
-constexpr std::string_view UTF8_MARK = "\xEF\xBB\xBF";
+constexpr std::string_view UTF8_BOM = "\xEF\xBB\xBF";
 
 struct WideEncoding {
     std::string_view name;
-    std::string_view mark;
+    std::string_view bom;
     std::size_t low_byte;  // its position in a code unit, which is as long as the mark
 };
 
@@ -23,13 +23,13 @@ constexpr auto WIDE_ENCODINGS = std::to_array<WideEncoding>({{"UTF-32", "\xFF\xF
                                                              {"UTF-16", "\xFE\xFF"sv, 1}});
 
 constexpr auto BLANK_SEQUENCES = std::to_array<std::string_view>(
-    {" ", "\t", "\r", "\n", "\v", "\f", "\xC2\xA0", "\xE2\x80\x8B", "\xE2\x80\xAF", UTF8_MARK});
+    {" ", "\t", "\r", "\n", "\v", "\f", "\xC2\xA0", "\xE2\x80\x8B", "\xE2\x80\xAF", UTF8_BOM});
 
 // Without a mark, wide text is recognized by its first code units being mostly ASCII characters.
 bool looks_like(const WideEncoding& encoding, std::string_view bytes) {
     constexpr std::size_t UNITS_MIN = 2;
     constexpr std::size_t UNITS_MAX = 64;
-    const std::size_t width = encoding.mark.size();
+    const std::size_t width = encoding.bom.size();
     const std::size_t units = std::min(bytes.size() / width, UNITS_MAX);
     std::size_t ascii_units = 0;
     for (std::size_t i = 0; i < units; ++i) {
@@ -51,9 +51,9 @@ Error wrong_encoding(const WideEncoding& encoding) {
 }  // namespace
 
 Result<std::string_view> decode_text(std::string_view bytes) {
-    if (bytes.starts_with(UTF8_MARK)) return bytes.substr(UTF8_MARK.size());
+    if (bytes.starts_with(UTF8_BOM)) return bytes.substr(UTF8_BOM.size());
     for (const WideEncoding& encoding : WIDE_ENCODINGS) {
-        if (bytes.starts_with(encoding.mark)) return wrong_encoding(encoding);
+        if (bytes.starts_with(encoding.bom)) return wrong_encoding(encoding);
     }
     for (const WideEncoding& encoding : WIDE_ENCODINGS) {
         if (looks_like(encoding, bytes)) return wrong_encoding(encoding);
@@ -62,10 +62,10 @@ Result<std::string_view> decode_text(std::string_view bytes) {
 }
 
 bool may_be_incomplete_mark(std::string_view start) {
-    const auto begins = [start](std::string_view mark) {
-        return start.size() < mark.size() && mark.starts_with(start);
+    const auto begins = [start](std::string_view bom) {
+        return start.size() < bom.size() && bom.starts_with(start);
     };
-    return begins(UTF8_MARK) || std::ranges::any_of(WIDE_ENCODINGS, begins, &WideEncoding::mark);
+    return begins(UTF8_BOM) || std::ranges::any_of(WIDE_ENCODINGS, begins, &WideEncoding::bom);
 }
 
 std::string_view without_carriage_return(std::string_view line) {

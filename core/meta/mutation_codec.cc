@@ -296,9 +296,9 @@ void take_body(ByteReader& reader, CompactionAdvanced& body) {
         body.ticks.push_back({reader.id<TopicId>(), reader.u64()});
 }
 
-// A payload may begin with this mark and a payer. No name is that long, and no kind of group that high.
-constexpr std::uint16_t PAYER_MARK = 0xFFFF;
-constexpr std::size_t MARKED_PAYER_BYTES = sizeof(PAYER_MARK) + sizeof(Payer);
+// A payload may begin with this tag and a payer. No name is that long, and no kind of group that high.
+constexpr std::uint16_t PAYER_TAG = 0xFFFF;
+constexpr std::size_t TAGGED_PAYER_BYTES = sizeof(PAYER_TAG) + sizeof(Payer);
 
 template <class Body>
 concept HasPayer = requires(Body body) {
@@ -318,12 +318,12 @@ template <class Body>
 Result<MutationBody> decode_as(ByteSpan payload) {
     ByteReader reader(payload);
     Body body;
-    const bool is_marked = HasPayer<Body> && ByteReader(payload).u16() == PAYER_MARK;
-    if (is_marked) (void)reader.u16();
-    const Payer payer = is_marked ? reader.u64() : NO_PAYER;
+    const bool is_tagged = HasPayer<Body> && ByteReader(payload).u16() == PAYER_TAG;
+    if (is_tagged) (void)reader.u16();
+    const Payer payer = is_tagged ? reader.u64() : NO_PAYER;
     take_body(reader, body);
     if constexpr (HasPayer<Body>) body.payer = payer;
-    if (is_marked && payer == NO_PAYER)
+    if (is_tagged && payer == NO_PAYER)
         return make_error(ErrorCode::DAMAGED, "a mutation has the mark of a payer, but no payer");
     if (!reader.finished())
         return make_error(ErrorCode::DAMAGED, "the payload of a mutation has the wrong length");
@@ -405,7 +405,7 @@ struct PayloadSize {
 void encode_mutation(ByteVector& into, const MutationBody& body) {
     ByteWriter writer(into);
     if (const Payer payer = payer_in(body); payer != NO_PAYER) {
-        writer.u16(PAYER_MARK);
+        writer.u16(PAYER_TAG);
         writer.u64(payer);
     }
     std::visit([&writer](const auto& each) { put(writer, each); }, body);
@@ -498,7 +498,7 @@ std::string_view mutation_name(const MutationBody& body) {
 }
 
 Result<void> check_packable(const MutationBody& body) {
-    const std::size_t payer_bytes = payer_in(body) == NO_PAYER ? 0 : MARKED_PAYER_BYTES;
+    const std::size_t payer_bytes = payer_in(body) == NO_PAYER ? 0 : TAGGED_PAYER_BYTES;
     if (payer_bytes + std::visit(PayloadSize{}, body) <= MUTATION_PAYLOAD_BYTES_MAX) return {};
     return make_error(ErrorCode::MUTATION_NOT_PACKABLE,
                       "the change does not fit in one metadata record of 65536 bytes");

@@ -9,8 +9,8 @@
 namespace mortar::peer {
 namespace {
 
-constexpr std::size_t SKIP_MARK_AT = 4;
-constexpr std::uint64_t SKIP_MARK = 0x474150;  // "GAP"
+constexpr std::size_t SKIP_TAG_AT = 4;
+constexpr std::uint64_t SKIP_TAG = 0x474150;  // "GAP"
 constexpr std::size_t ARCHIVE_EPOCH_AT = 7;
 constexpr std::size_t DRAWN_AT = 10;
 
@@ -39,12 +39,12 @@ ClusterId provisional_cluster_id(std::uint64_t backup_id, LeaderEpoch archive_ep
 }
 
 ClusterId with_skipped_positions(ClusterId id) {
-    put_number(id, SKIP_MARK_AT, ARCHIVE_EPOCH_AT, SKIP_MARK);
+    put_number(id, SKIP_TAG_AT, ARCHIVE_EPOCH_AT, SKIP_TAG);
     return id;
 }
 
 bool skips_positions(const ClusterId& id) {
-    return get_number(id, SKIP_MARK_AT, ARCHIVE_EPOCH_AT) == SKIP_MARK;
+    return get_number(id, SKIP_TAG_AT, ARCHIVE_EPOCH_AT) == SKIP_TAG;
 }
 
 bool is_provisional(const ClusterId& id) {

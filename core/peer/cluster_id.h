@@ -1,7 +1,7 @@
 // The ids of clusters that were restored from an archive, and which nodes may talk to each other.
 // Shape: 7 bytes of a digest of the backup's id, the archive's leader epoch in 3 bytes, and 6 bytes that are zero in a restored
 //        directory (a provisional id). The first leader draws them, so that each restore of an archive is another cluster.
-//        If the cluster skips the positions of lost messages, a fixed mark replaces the last 3 bytes of the digest.
+//        If the cluster skips the positions of lost messages, a fixed tag replaces the last 3 bytes of the digest.
 //        Other clusters have 16 random bytes.
 #pragma once
 

@@ -84,7 +84,7 @@ void import_fields(auto& io, MaybeConst<ImportAcls> auto& request) {
     io(request.adds, request.acls);
 }
 void import_fields(auto& io, MaybeConst<GroupOffsetList::Offset> auto& offset) {
-    io(offset.partition, offset.offset, offset.origin.mark);
+    io(offset.partition, offset.offset, offset.origin.code);
 }
 void import_fields(auto& io, MaybeConst<GroupOffsetList::Topic> auto& topic) {
     io(topic.topic_id, topic.offsets);

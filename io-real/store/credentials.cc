@@ -35,8 +35,8 @@ std::string_view without_quotes(std::string_view text) {
 // A comment begins a line or follows a blank, because some servers allow '#' and ';' in a key.
 std::string_view without_comment(std::string_view line) {
     if (line.starts_with('#') || line.starts_with(';')) return {};
-    for (const std::string_view mark : {" #", " ;", "\t#", "\t;"})
-        line = line.substr(0, line.find(mark));
+    for (const std::string_view comment_start : {" #", " ;", "\t#", "\t;"})
+        line = line.substr(0, line.find(comment_start));
     return trim_blanks(line);
 }
 

@@ -137,7 +137,7 @@ class Listing {
         std::vector<std::string> paths;
         MORTAR_TRY(visit_entries(root_, directory, [&](const std::string& name, bool is_directory) {
             std::string path = directory + name;
-            if (path == STORE_MARK || !is_object_name(path)) return;
+            if (path == STORE_SENTINEL || !is_object_name(path)) return;
             if (is_directory) path += '/';
             if (is_directory ? may_hold_wanted(path) : is_wanted(path))
                 paths.push_back(std::move(path));
@@ -189,11 +189,11 @@ class DirectoryBackend final : public Backend {
     Result<void> put(const std::string& name, ByteSpan bytes, RequestWatch& watch) override {
         const Descriptor root = MORTAR_TRY(open_root());
         const std::string unfinished =
-            fmt::format("{}/{}{}-{}", STORE_MARK, UNFINISHED_PREFIX, writer_, ++put_count_);
+            fmt::format("{}/{}{}-{}", STORE_SENTINEL, UNFINISHED_PREFIX, writer_, ++put_count_);
         Descriptor file(::openat(root.get(), unfinished.c_str(),
                                  O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, OBJECT_MODE));
         if (file.get() < 0)
-            return failed_call(fmt::format("cannot create a file in {}", STORE_MARK));
+            return failed_call(fmt::format("cannot create a file in {}", STORE_SENTINEL));
         remove_leftovers(root.get(), file);
         Result<void> stored = write_synced(std::move(file), bytes, watch);
         if (stored.ok()) stored = move_into_place(root.get(), unfinished, name);
@@ -256,15 +256,15 @@ class DirectoryBackend final : public Backend {
   private:
     // Each request opens it again and works below that descriptor, so it never writes into a bare mount point.
     Result<Descriptor> open_root() {
-        const std::string mark = options_.path + "/" + STORE_MARK;
+        const std::string sentinel = options_.path + "/" + STORE_SENTINEL;
         if (options_.is_created && !was_found_) {
             std::error_code failed;
-            std::filesystem::create_directories(mark, failed);
+            std::filesystem::create_directories(sentinel, failed);
             if (failed) return failed_call("cannot create the store's directory", failed.value());
         }
         Descriptor root = open_directory(AT_FDCWD, options_.path);
         const bool exists = root.get() >= 0;
-        if (exists && open_directory(root.get(), STORE_MARK).get() >= 0) {
+        if (exists && open_directory(root.get(), STORE_SENTINEL).get() >= 0) {
             was_found_ = true;
             return root;
         }
@@ -274,7 +274,7 @@ class DirectoryBackend final : public Backend {
             fmt::format("the store's directory {}; mount its volume, or only for a new store, run "
                         "mkdir -p {}",
                         exists ? "is not marked as a store" : "does not exist",
-                        quote_for_shell(mark)));
+                        quote_for_shell(sentinel)));
     }
 
     // The time is that of a new file, because the clock of a shared volume may differ from ours.
@@ -285,13 +285,14 @@ class DirectoryBackend final : public Backend {
         if (std::abs(now_s - last_cleaned_s_) < LEFTOVER_AGE_S) return;
         last_cleaned_s_ = now_s;
         // What fails now is tried again later.
-        (void)visit_entries(root, STORE_MARK, [&](const std::string& name, bool /*is_directory*/) {
-            const std::string path = fmt::format("{}/{}", STORE_MARK, name);
-            if (name.starts_with(UNFINISHED_PREFIX) &&
-                ::fstatat(root, path.c_str(), &status, 0) == 0 &&
-                now_s - status.st_mtime > LEFTOVER_AGE_S)
-                ::unlinkat(root, path.c_str(), 0);
-        });
+        (void)visit_entries(root, STORE_SENTINEL,
+                            [&](const std::string& name, bool /*is_directory*/) {
+                                const std::string path = fmt::format("{}/{}", STORE_SENTINEL, name);
+                                if (name.starts_with(UNFINISHED_PREFIX) &&
+                                    ::fstatat(root, path.c_str(), &status, 0) == 0 &&
+                                    now_s - status.st_mtime > LEFTOVER_AGE_S)
+                                    ::unlinkat(root, path.c_str(), 0);
+                            });
     }
 
     const DirectoryOptions options_;

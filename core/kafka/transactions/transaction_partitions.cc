@@ -38,14 +38,15 @@ void TransactionPartitions::note_last_batches(Transaction& transaction) const {
     }
 }
 
-void TransactionPartitions::mark(const Transaction& transaction, Unmarked& unmarked) {
+void TransactionPartitions::write_markers(const Transaction& transaction, Unmarked& unmarked) {
     for (auto at = unmarked.begin(); at != unmarked.end();)
-        at = try_to_mark(transaction, at->first, at->second) ? unmarked.erase(at) : std::next(at);
+        at = try_to_write_marker(transaction, at->first, at->second) ? unmarked.erase(at)
+                                                                     : std::next(at);
 }
 
 // The log is asked each time, because one that is opened again may have lost the marker.
-bool TransactionPartitions::try_to_mark(const Transaction& transaction, PartitionKey key,
-                                        std::optional<Sequence>& marker) {
+bool TransactionPartitions::try_to_write_marker(const Transaction& transaction, PartitionKey key,
+                                                std::optional<Sequence>& marker) {
     const Result<TopicView::Range> range = view_.range_of(key);
     if (!range.ok()) return is_deleted_partition(range);
     if (lacks_marker(transaction, key)) {

@@ -29,7 +29,7 @@ class TransactionPartitions {
     // Sets the sequences of its participants.
     void note_last_batches(Transaction& transaction) const;
     // The decision must be committed. Appends the markers that are missing, and removes those that are readable from `unmarked`.
-    void mark(const Transaction& transaction, Unmarked& unmarked);
+    void write_markers(const Transaction& transaction, Unmarked& unmarked);
     // For batches that belong to no transaction of the coordinator. The log may refuse the marker.
     void abort_orphan(PartitionKey key, Producer producer);
     // False, and nothing is appended, unless the partition still has exactly these batches open. The log may refuse the marker.
@@ -38,8 +38,8 @@ class TransactionPartitions {
     Result<void> wait(Fiber& fiber, PartitionKey key) const;
 
   private:
-    bool try_to_mark(const Transaction& transaction, PartitionKey key,
-                     std::optional<Sequence>& marker);
+    bool try_to_write_marker(const Transaction& transaction, PartitionKey key,
+                             std::optional<Sequence>& marker);
     bool lacks_marker(const Transaction& transaction, PartitionKey key) const;
     void append_marker(PartitionKey key, Producer producer, bool is_commit);
 

@@ -106,7 +106,7 @@ void TransactionStore::save_age(std::string_view id) {
 void TransactionStore::advance(std::string_view id) {
     Entry& ending = entry(id);
     if (!at(id).is_ending() || !ending.stated.outcome()) return;
-    partitions_.mark(at(id), ending.unmarked);
+    partitions_.write_markers(at(id), ending.unmarked);
     if (!ending.unmarked.empty()) return;
     log_.complete_transaction(id);
     MORTAR_ASSERT(at(id).is_idle());

@@ -6,7 +6,7 @@ import re
 import socket
 import subprocess
 
-from store_case import STORE_MARK, StoreCase, credentials_text, directory_settings, own_environment, s3_settings
+from store_case import STORE_SENTINEL, StoreCase, credentials_text, directory_settings, own_environment, s3_settings
 
 # isort: split
 from kafka_case import BIN, KafkaCluster, main
@@ -40,7 +40,7 @@ class Check(StoreCase):
         for settings in (self.settings, directory_settings(self.root / "store")):
             self.assertEqual(re.findall(r"^(\w+(?: \w+)?) +ok, \d+ ms$", self.run_broker(settings, 0), re.MULTILINE), STEPS)
         self.assertEqual(self.mock.objects, {})
-        self.assertEqual(os.listdir(self.root / "store"), [STORE_MARK])
+        self.assertEqual(os.listdir(self.root / "store"), [STORE_SENTINEL])
         self.assertFalse((self.root / "data").exists())
 
     def test_each_missing_right_is_named(self):
@@ -65,7 +65,7 @@ class Check(StoreCase):
         (self.root / "mount").mkdir()
         for settings, words in ((self.settings | {"object_store": "s3://absent"}, "create the bucket"),
                                 (self.settings | {"object_store_region": "eu-test-1"}, "the bucket's region is us-east-1"),
-                                ({"object_store": "file://~/mount"}, f"mkdir -p {self.root}/mount/{STORE_MARK}")):
+                                ({"object_store": "file://~/mount"}, f"mkdir -p {self.root}/mount/{STORE_SENTINEL}")):
             failed = self.failed_steps(settings)
             self.assertEqual(list(failed), ["put"])
             self.assertIn(words, failed["put"])

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import time
 
-from store_case import STORE_MARK, StoreCase, directory_settings, get, page, put, remove
+from store_case import STORE_SENTINEL, StoreCase, directory_settings, get, page, put, remove
 
 # isort: split
 from kafka_case import main
@@ -25,7 +25,7 @@ class Volume(StoreCase):
         self.path.rename(self.root / "away")
         for cause in ("does not exist", "is not marked as a store"):
             for request in (put("a/c", b"x"), get("a/b"), remove("a/b"), page()):
-                self.assert_fails(request, "INVALID_CONFIG", cause, "mount its volume", f"mkdir -p '{self.path}/{STORE_MARK}'")
+                self.assert_fails(request, "INVALID_CONFIG", cause, "mount its volume", f"mkdir -p '{self.path}/{STORE_SENTINEL}'")
             self.path.mkdir(exist_ok=True)
             self.assertEqual(list(self.path.iterdir()), [])
         (self.root / "away").rename(self.path)
@@ -33,16 +33,16 @@ class Volume(StoreCase):
 
     def test_a_put_removes_old_leftovers_and_nothing_else(self):
         for name, age_s in (("put-dead-1", 700), ("put-running-1", 60), ("notes", 700)):
-            (self.path / STORE_MARK / name).write_bytes(b"part")
-            os.utime(self.path / STORE_MARK / name, (time.time() - age_s,) * 2)
+            (self.path / STORE_SENTINEL / name).write_bytes(b"part")
+            os.utime(self.path / STORE_SENTINEL / name, (time.time() - age_s,) * 2)
         self.assertEqual(self.store.names(), [])
         self.store.do(put("a", b"x"))
-        self.assertEqual(sorted(os.listdir(self.path / STORE_MARK)), ["notes", "put-running-1"])
+        self.assertEqual(sorted(os.listdir(self.path / STORE_SENTINEL)), ["notes", "put-running-1"])
 
     def test_a_failed_put_leaves_no_file(self):
         self.store.do(put("a/b", b"x"))
         self.assert_fails(put("a", b"x"), "STORE_UNAVAILABLE", "Is a directory")
-        self.assertEqual(os.listdir(self.path / STORE_MARK), [])
+        self.assertEqual(os.listdir(self.path / STORE_SENTINEL), [])
 
     def test_files_of_other_programs_are_not_listed(self):
         (self.path / "lost+found").mkdir()
@@ -55,7 +55,7 @@ class Volume(StoreCase):
         for number in range(100):
             self.store.do(put(f"a/b/c/{number}", b"x"), remove(f"a/b/c/{number - 1}"), remove("a/b/c/absent"))
         self.store.do(remove("a/b/c/99"))
-        self.assertEqual(os.listdir(self.path), [STORE_MARK])
+        self.assertEqual(os.listdir(self.path), [STORE_SENTINEL])
 
     def test_a_hung_volume_holds_up_neither_callers_nor_the_exit(self):
         self.store.do(put("good", b"x"))
@@ -82,7 +82,7 @@ class Volume(StoreCase):
             self.store.do(remove("a/b/c"))
             strace.terminate()
         calls = [line.split(None, 1)[1] for line in trace.read_text().splitlines()]
-        expected = [("fsync", f"{STORE_MARK}/put-"), ("rename", '"a/b/c"'), ("fsync", "/a/b>"), ("fsync", "/a>"), ("fsync", "store>"),
+        expected = [("fsync", f"{STORE_SENTINEL}/put-"), ("rename", '"a/b/c"'), ("fsync", "/a/b>"), ("fsync", "/a>"), ("fsync", "store>"),
                     ("unlinkat", '"a/b/c"'), ("fsync", "/a/b>")]
         self.assertGreaterEqual(len(calls), len(expected), calls)
         for call, (name, argument) in zip(calls, expected, strict=False):

@@ -12,7 +12,7 @@ sys.path[:0] = [str(Path(__file__).resolve().parents[1] / name) for name in ("li
 from kafka_case import BIN
 from s3_mock import ACCESS_KEY, BUCKET, SECRET_KEY
 
-STORE_MARK = ".mortarmq-store"
+STORE_SENTINEL = ".mortarmq-store"
 
 
 def own_environment(home, **variables):
@@ -31,7 +31,7 @@ def s3_settings(root, endpoint, prefix="mq"):
 
 
 def directory_settings(path):
-    (path / STORE_MARK).mkdir(parents=True)
+    (path / STORE_SENTINEL).mkdir(parents=True)
     return {"object_store": f"file://{path}"}
 
 

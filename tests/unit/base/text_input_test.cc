@@ -13,7 +13,7 @@ std::string outcome(const Result<Text>& result) {
     return result.ok() ? std::string(*result) : "error: " + result.error().detail;
 }
 
-TEST(TextInput, drops_only_the_utf8_mark) {
+TEST(TextInput, drops_only_the_utf8_bom) {
     EXPECT_EQ(outcome(decode_text("\xEF\xBB\xBFone\r\n")), "one\r\n");
     for (const std::string_view bytes :
          {""sv, "a"sv, "grüß"sv, "caf\xE9"sv, "one\0two\0"sv, "\1\0\2\0"sv, "\0\0\0\0"sv})

@@ -24,7 +24,7 @@ enum class Slip : std::uint8_t {
     TWO_AGAIN_RUNNING,  // the same while it runs
     TWO_DISK_COPIES,    // two go back to copies of their disks while the third is down
     HALF_REBUILT,       // two are restored again while the third has begun to fetch their data
-    CLONED_NODE,        // one is replaced by its twin from a copy of the running cluster
+    CLONED_NODE,        // one is replaced by its counterpart in a copy of the running cluster
 };
 constexpr Slip SLIPS[] = {Slip::NONE,
                           Slip::LATE_NODE,
@@ -188,26 +188,26 @@ class RestoredSite {
         cluster_.wait(STAMP_INTERVAL);
         BrokerNode& stray = cluster_.draw_other(*MORTAR_TRY(cluster_.await_healthy()));
         const auto clone = std::make_unique<Site>(scene_);
-        const DrillCluster::Brokers& twins = clone->cluster().brokers();
-        share_store(twins);
+        const DrillCluster::Brokers& clones = clone->cluster().brokers();
+        share_store(clones);
         for (const auto& broker : brokers_) {
             DiskState copy = broker->node().disk().image();
             copy.lose_power({.kind = PowerImage::Kind::ALL});
-            twins.at(broker->index())->node().disk().restore(std::move(copy));
+            clones.at(broker->index())->node().disk().restore(std::move(copy));
         }
         MORTAR_TRY(clone->restart_all());
         const DrillCluster::Stored of_stray = MORTAR_TRY(clone->publish(RESTORED_TOPIC));
-        BrokerNode& twin = *twins.at(stray.index());
+        BrokerNode& cloned_node = *clones.at(stray.index());
         // Until it has saved stamps of its peers.
         clone->cluster().wait(STAMP_INTERVAL * 4);
         MORTAR_TRY(clone->finish(clone->expect_acknowledged()));
-        Site::power_off(twin);
+        Site::power_off(cloned_node);
         cluster_.kill(stray);
         MORTAR_TRY(publish());
         const LeaderEpoch before =
             MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN))->replica_view().leader_epoch;
         stray.on_wiped();
-        stray.node().disk().restore(twin.node().disk().image());
+        stray.node().disk().restore(cloned_node.node().disk().image());
         cluster_.start(stray);
         MORTAR_TRY(cluster_.await("the cluster forks from its clone", HEALED_SERVICE_WITHIN, [&] {
             return std::ranges::all_of(brokers_, [&](const auto& broker) {

@@ -19,7 +19,8 @@ constexpr LeaderEpoch ARCHIVE_EPOCH(1);
 enum class LongIds : std::uint8_t {
     CROSSING = 1,      // 65531, 65533, 65537, ...
     LIKE_A_TOPIC = 2,  // 1, 65537, ...: the first two are equal in their low 16 bits
-    LIKE_RESERVED = 3  // 131071 and its twin have the low 16 bits of the ledger and the metadata
+    // 131071 and its dead-letter topic have the low 16 bits of the ledger and the metadata.
+    LIKE_RESERVED = 3
 };
 
 // No mutation sets this counter, so it is changed in the encoded state.

@@ -172,19 +172,19 @@ Result<void> QueryWorkload::probe_edges(Fiber& fiber, App& app, const wire::List
 // Each letter is sent once, because a copy that arrives late would be stored too.
 Result<void> QueryWorkload::replay_letters(Fiber& fiber, App& app) {
     constexpr std::uint16_t LETTERS_MAX = 4;
-    const wire::TopicDescription twin = MORTAR_TRY(
+    const wire::TopicDescription dlq = MORTAR_TRY(
         client::describe_topic(fiber, context(app), topic_name(0) + std::string(DLQ_SUFFIX)));
     const PartitionIndex partition(
-        static_cast<std::uint16_t>(app.rng.below(twin.partitions.size())));
+        static_cast<std::uint16_t>(app.rng.below(dlq.partitions.size())));
     const Sequence from =
-        std::max(replayed_through_[partition].next(), twin.partitions[partition.value].first_seq);
+        std::max(replayed_through_[partition].next(), dlq.partitions[partition.value].first_seq);
     const ByteVector result =
         MORTAR_TRY(send_query(fiber, context(app), wire::Op::READ,
-                              wire::Read{twin.topic_id, LETTERS_MAX, 0, 0, {{partition, from}}}));
+                              wire::Read{dlq.topic_id, LETTERS_MAX, 0, 0, {{partition, from}}}));
     for (const wire::StoredMessage& letter : MORTAR_TRY(wire::decode_read_result(result))) {
         replayed_through_[partition] = letter.sequence;
         wire::Pub pub;
-        pub.topic_id = TopicId(twin.topic_id.value - 1);
+        pub.topic_id = TopicId(dlq.topic_id.value - 1);
         pub.partition = partition;
         pub.flags = wire::PUB_FLAG_REPLAY | wire::PUB_FLAG_PROPERTIES;
         pub.key = letter.key;

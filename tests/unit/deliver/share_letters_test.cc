@@ -25,7 +25,7 @@ void run_until_appended(Bench& bench, std::uint16_t partition = 0) {
         ASSERT_TRUE(bench.world().step(bench.now() + seconds(5)));
 }
 
-TEST(ShareLetters, go_to_the_twin_in_few_commits) {
+TEST(ShareLetters, go_to_the_dlq_in_few_commits) {
     Bench bench;
     constexpr std::uint32_t COUNT = 5000;
     bench.publish_jobs(COUNT);
@@ -123,7 +123,7 @@ TEST(ShareLetters, records_stay_until_the_topic_exists_and_takes_letters) {
     EXPECT_EQ(bench.counts().dead, 2u);
 }
 
-TEST(ShareLetters, a_record_that_dies_in_the_letter_topic_goes_only_to_the_twin) {
+TEST(ShareLetters, a_record_that_dies_in_the_letter_topic_goes_only_to_the_dlq) {
     Bench bench;
     bench.propose(TopicConfigured{testing::TOPIC, {}, {{SETTING_TAKES_SHARE_LETTERS, "true"}}});
     bench.configure_share({{SETTING_SHARE_LETTER_TOPIC, "orders"}});

@@ -52,7 +52,7 @@ void SimBucket::corrupt(const std::string& name, Corruption corruption, Rng& rng
     object.served = corruption == Corruption::LOST ? nullptr : std::make_shared<ByteVector>(bytes);
 }
 
-void SimBucket::mend(std::string_view name) {
+void SimBucket::restore(std::string_view name) {
     const auto found = objects_.find(name);
     if (found != objects_.end()) found->second.served = found->second.written;
 }
@@ -170,7 +170,7 @@ void SimStore::set_astray(bool is_astray) {
     if (is_astray) return;
     private_bucket_ = {};
     for (const std::string& name : std::exchange(strayed_, {}))
-        bucket_->mend(name);
+        bucket_->restore(name);
 }
 
 void SimStore::put_astray(const StoreEvent& event) {

@@ -56,10 +56,10 @@ class SimBucket {
     void put(const std::string& name, const ObjectBytes& bytes);
     void remove(const std::string& name) { objects_.erase(name); }
 
-    // The object must exist. It stays so until it is mended, replaced or removed.
+    // The object must exist. It stays so until it is restored, replaced or removed.
     void corrupt(const std::string& name, Corruption corruption, Rng& rng);
     // An operator restores it, unless it was removed meanwhile.
-    void mend(std::string_view name);
+    void restore(std::string_view name);
 
     // It then refuses every PUT, as with status 507.
     bool is_full = false;

@@ -112,7 +112,7 @@ class StoreRot final : public StoreNemesis {
         }
         for (const std::string& name : names) {
             bucket->corrupt(name, static_cast<SimBucket::Corruption>(rng.below(3)), rng);
-            scene.world.after(duration, [bucket, name] { bucket->mend(name); });
+            scene.world.after(duration, [bucket, name] { bucket->restore(name); });
         }
         return !names.empty();
     }

@@ -148,15 +148,15 @@ Result<void> HoleFiller::rebuild_index(Fiber& fiber, SurvivingReplicas& replicas
 
 Result<void> HoleFiller::fill(Fiber& fiber, const FillPlan& plan) {
     latest_.reset();
-    const Result<void> mended = mend_all(fiber, plan);
-    if (mended.is(ErrorCode::DAMAGED) || mended.is(ErrorCode::DIVERGENT_COMMITTED) ||
-        mended.is(ErrorCode::CHECKSUM_MISMATCH)) {
+    const Result<void> repaired = repair_all(fiber, plan);
+    if (repaired.is(ErrorCode::DAMAGED) || repaired.is(ErrorCode::DIVERGENT_COMMITTED) ||
+        repaired.is(ErrorCode::CHECKSUM_MISMATCH)) {
         unfit_ = plan.log;
         return make_error(ErrorCode::OUT_OF_RANGE,
                           "the partition cannot keep its earlier messages (" +
-                              mended.error().detail + "): assess it again");
+                              repaired.error().detail + "): assess it again");
     }
-    MORTAR_TRY(mended);
+    MORTAR_TRY(repaired);
     MORTAR_TRY(extend(fiber, plan));
     for (const Hole& hole : plan.holes)
         log_hole(log_, "records_given_up", plan.log, hole);
@@ -164,7 +164,7 @@ Result<void> HoleFiller::fill(Fiber& fiber, const FillPlan& plan) {
 }
 
 // After each repair the log is opened again, and knows of no corruption below its checkpoint until that is read.
-Result<void> HoleFiller::mend_all(Fiber& fiber, const FillPlan& plan) {
+Result<void> HoleFiller::repair_all(Fiber& fiber, const FillPlan& plan) {
     const StandIns stand_ins =
         std::bind_front(&HoleFiller::append_stand_ins, this, std::cref(plan));
     const SurvivorSources sources = offline_.survivor_sources(plan.log);

@@ -60,7 +60,7 @@ class HoleFiller {
     Result<std::optional<FillPlan>> survey(Fiber& fiber, PartitionKey key, LogEnd committed,
                                            const KafkaEvidence& evidence);
     Result<void> rebuild_index(Fiber& fiber, SurvivingReplicas& replicas, FillPlan& plan);
-    Result<void> mend_all(Fiber& fiber, const FillPlan& plan);
+    Result<void> repair_all(Fiber& fiber, const FillPlan& plan);
     Result<void> extend(Fiber& fiber, const FillPlan& plan);
     void append_stand_ins(const FillPlan& plan, ByteVector& into, Sequence from,
                           Sequence through) const;

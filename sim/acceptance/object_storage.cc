@@ -164,7 +164,7 @@ class ObjectStorageTest {
         MORTAR_TRY(expect_storage_error(topic, unreadable));
         MORTAR_TRY(expect_group_to_receive(topic, Sequence(1), Sequence(unreadable.value - 1)));
         if (rng_.one_in(2)) {
-            bucket_->mend(lost.name);
+            bucket_->restore(lost.name);
             return expect_group_to_receive(topic, unreadable, topic.last());
         }
         // The operator gives the messages up.

@@ -29,8 +29,8 @@ LeaderEpoch first_epoch_of(const RecordBytes& records) {
 }
 
 // The next records of a corrupt part, as a FetchRecords gives them.
-Result<ByteVector> read_mended(Fiber& fiber, SurvivingReplicas& replicas, const StandIns& stand_ins,
-                               Sequence from, Sequence through) {
+Result<ByteVector> read_repaired(Fiber& fiber, SurvivingReplicas& replicas,
+                                 const StandIns& stand_ins, Sequence from, Sequence through) {
     ByteVector bytes;
     if (stand_ins) stand_ins(bytes, from, through);
     if (!bytes.empty()) return bytes;
@@ -175,7 +175,7 @@ Result<void> repair_corrupt_part(Fiber& fiber, const SurvivorSources& sources, P
         MORTAR_TRY(log->runs_behind_damage(fiber));
     SurvivingReplicas replicas = MORTAR_TRY(SurvivingReplicas::open(fiber, sources, key));
     const FetchRecords fetch = [&](Fiber& own, Sequence from, Sequence through) {
-        return read_mended(own, replicas, stand_ins, from, through);
+        return read_repaired(own, replicas, stand_ins, from, through);
     };
     // A repair writes as it reads, and this one may be tried for as long as the log is offline.
     for (Sequence next = part->first; !stand_ins && next <= part->last;)

@@ -133,7 +133,7 @@ TEST_F(ColdGroups, a_group_waits_at_a_missing_object_and_makes_no_dead_letter) {
         client::Reader reader = client::Reader::open(*fiber, context(), "t", {}, false).value();
         EXPECT_NE(reader.read(*fiber, context(), {}).error().detail.find(lost->first),
                   std::string::npos);
-        bucket->mend(lost->first);
+        bucket->restore(lost->first);
         EXPECT_EQ(drain(consumer, seconds(10)), all);
         consumer.close(*fiber);
         EXPECT_TRUE(read_all({}, "t.dlq").empty());
@@ -184,7 +184,7 @@ TEST_F(ColdGroups, a_due_message_that_the_store_withholds_does_not_stop_newer_on
         }
         set_outage(StoreOutage::NONE);
         for (const auto& [name, object] : bucket->objects())
-            bucket->mend(name);
+            bucket->restore(name);
         for (client::Consumer* consumer : {&worker, &owner}) {
             Values late = drain(*consumer, seconds(6));
             std::ranges::sort(late);

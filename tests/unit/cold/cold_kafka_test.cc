@@ -258,7 +258,7 @@ TEST_F(ColdKafka, a_missing_object_is_a_storage_error_and_no_record_is_skipped) 
         EXPECT_EQ(refused.ranges, "");
         EXPECT_NE(refused.code, Code::OFFSET_OUT_OF_RANGE);
         EXPECT_EQ(count_lines("object_unreadable"), 1U);
-        bucket->mend(lost);
+        bucket->restore(lost);
         pause(seconds(3));
         EXPECT_EQ(consume(0), offsets_below(50));
         EXPECT_EQ(worker.fetch().offsets.at(0), 0);

@@ -255,7 +255,7 @@ TEST_F(ColdReading, a_fault_ends_without_a_reader_when_its_object_is_restored_or
             pause(seconds(100));
             EXPECT_EQ(cold->status().unreadable_object, name);
             EXPECT_EQ(cold->status().fault_count, 1U);
-            restores ? bucket->mend(name) : purge_through(last());
+            restores ? bucket->restore(name) : purge_through(last());
             pause(seconds(10));
             EXPECT_FALSE(cold->status().fault);
             get_count = 0;

@@ -109,7 +109,7 @@ TEST_F(SimStoreTest, a_garbled_response_leaves_the_object_intact) {
     EXPECT_EQ(get(other, "a").value(), "abcdef");
 }
 
-TEST_F(SimStoreTest, corruption_lasts_until_the_object_is_mended) {
+TEST_F(SimStoreTest, corruption_lasts_until_the_object_is_restored) {
     using enum SimBucket::Corruption;
     ASSERT_TRUE(put("a", "abcdef").ok());
     Rng rng(1);
@@ -118,7 +118,7 @@ TEST_F(SimStoreTest, corruption_lasts_until_the_object_is_mended) {
         const Result<std::string> read = get(node, "a");
         EXPECT_TRUE(corruption == LOST ? read.is(ErrorCode::OBJECT_MISSING)
                                        : read.value() != "abcdef");
-        bucket->mend("a");
+        bucket->restore("a");
         EXPECT_EQ(get(node, "a").value(), "abcdef");
     }
 }

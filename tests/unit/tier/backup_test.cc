@@ -155,7 +155,7 @@ TEST_F(TierBackup, fails_at_a_bad_object_and_names_it) {
         ASSERT_FALSE(failed.ok());
         EXPECT_NE(failed.error().detail.find(name), std::string::npos) << failed.error().detail;
         EXPECT_TRUE(read().is(ErrorCode::DAMAGED));
-        bucket->mend(name);
+        bucket->restore(name);
     }
 }
 

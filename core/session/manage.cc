@@ -129,10 +129,8 @@ Result<wire::DeclareResult> ManageHandler::handle(Fiber& fiber, const std::strin
     if (const bool adopts = request.action == wire::ManageAction::ADOPT_OBJECTS;
         adopts || request.action == wire::ManageAction::ASSESS_ADOPTION) {
         const Adoption adoption = MORTAR_TRY(adopt_objects(fiber, tier_, request));
-        managed.kept_count =
-            adopts ? adoption.predecessor_count : adoption.casualties.message_count;
-        managed.removed_count =
-            adopts ? adoption.removed_list_count : adoption.casualties.object_count;
+        managed.kept_count = adopts ? adoption.predecessor_count : adoption.lost.message_count;
+        managed.removed_count = adopts ? adoption.removed_list_count : adoption.lost.object_count;
         managed.format = metadata_.catalog().format();
         return result;
     }

@@ -198,8 +198,8 @@ bool ObjectConfirmer::is_valid(PartitionKey source, const Proved& proved) const 
                parts_.options().request_timeout * PROOF_LIFETIME_TIMEOUTS;
 }
 
-Casualties ObjectConfirmer::losses() const {
-    Casualties losses;
+LostObjects ObjectConfirmer::losses() const {
+    LostObjects losses;
     for (const auto& [source, progress] : progress_) {
         if (!progress.loss || progress.loss->is_accepted) continue;
         const ObjectEntry& entry = *progress.loss->entry;

@@ -30,7 +30,7 @@ class ObjectConfirmer {
     Result<void> repair(Fiber& fiber, PartitionKey source, const ObjectEntry& entry);
 
     // The lost objects that hold local starts, and their messages that are still on the disks.
-    Casualties losses() const;
+    LostObjects losses() const;
     // Exactly those no longer hold a local start.
     void accept_losses();
     // These two are sentences for the operator, or empty.

@@ -49,9 +49,9 @@ void ObjectSweeper::on_adopted() {
     sweep_at_ = std::min(sweep_at_, deadline_after(parts_.env.clock, parts_.answer_time() * 2));
 }
 
-Result<Casualties> ObjectSweeper::count_adoptable(Fiber& fiber) {
+Result<LostObjects> ObjectSweeper::count_adoptable(Fiber& fiber) {
     MORTAR_TRY(ownership_.look(fiber));
-    Casualties casualties;
+    LostObjects lost;
     std::optional<Indexed> indexed;
     for (const ObjectOwner& directory : parts_.catalog().store().directories()) {
         for (ObjectPage page{{ListedObject()}, true}; page.has_more;) {
@@ -67,11 +67,11 @@ Result<Casualties> ObjectSweeper::count_adoptable(Fiber& fiber) {
                 const Topic* topic = parts_.catalog().find_topic(name->key.topic_id);
                 if (topic == nullptr || (indexed->is_known && !indexed->has(object.name)) ||
                     name->last <= topic->retention.trimmed_through(name->key.partition.value))
-                    casualties.add(name->first, name->last);
+                    lost.add(name->first, name->last);
             }
         }
     }
-    return casualties;
+    return lost;
 }
 
 // Later backups of a predecessor name objects that this cluster's index lacks, so those get the deletion delay too.

@@ -20,7 +20,7 @@ class ObjectSweeper {
     // Until the term ends.
     void run(Fiber& fiber);
     // The objects that this cluster does not retain, and that only an adoption would let it delete now.
-    Result<Casualties> count_adoptable(Fiber& fiber);
+    Result<LostObjects> count_adoptable(Fiber& fiber);
     // The lists of other clusters are about to cease to count.
     void on_adopted();
 

@@ -45,11 +45,10 @@ Result<Adoption> TierService::carry_out(Fiber& fiber, AdoptionRequest request) {
         return make_error(ErrorCode::INVALID_CONFIG, "the leader has no object_store");
     if (parts_.catalog().store().store_id == 0) return Adoption();
     MORTAR_TRY(parts_.node.check_store(fiber));
-    if (request.is_preview && request.accepts_loss)
-        return Adoption{.casualties = confirmer_.losses()};
+    if (request.is_preview && request.accepts_loss) return Adoption{.lost = confirmer_.losses()};
     if (request.is_preview) {
-        const Casualties casualties = MORTAR_TRY(sweeper_.count_adoptable(fiber));
-        return Adoption{.casualties = casualties};
+        const LostObjects lost = MORTAR_TRY(sweeper_.count_adoptable(fiber));
+        return Adoption{.lost = lost};
     }
     if (request.accepts_loss) {
         confirmer_.accept_losses();

@@ -85,7 +85,7 @@ struct PartitionUploadStatus {
 };
 
 // Objects that a cluster gives up.
-struct Casualties {
+struct LostObjects {
     std::uint64_t object_count = 0;
     std::uint64_t message_count = 0;  // at most, because it counts sequences
 
@@ -100,11 +100,11 @@ struct AdoptionRequest {
     bool accepts_loss = false;  // of the objects that hold local starts, and nothing else
 };
 
-// A preview has only the casualties, and an adoption only the rest.
+// A preview has only the lost objects, and an adoption only the rest.
 struct Adoption {
     std::uint64_t predecessor_count = 0;
     std::uint64_t removed_list_count = 0;
-    Casualties casualties = {};
+    LostObjects lost = {};
 };
 
 }  // namespace mortar

@@ -27,7 +27,7 @@ const causeOfHold = (topic, { reason, group }, dropsUnsettled) =>
 function removalSummary(topic, { removed, kept, hold, unsettled }, dropsUnsettled) {
   const needed = isDeadLetterTopic(topic) ? "still wait for a replay, or for another group" : "are unsettled or parked in a group";
   return [
-    paragraph(`This removes ${many(removed, unitOf(topic))}.${removed ? " They cannot be restored." : ""}`),
+    paragraph(`This removes ${many(removed, unitOf(topic))}.${removed ? " That cannot be undone." : ""}`),
     unsettled ? notice("warn", `Up to ${number(unsettled)} of them ${needed}`) : "",
     kept ? paragraph(`It keeps ${number(kept)} for as long as they are needed. ${hold ? causeOfHold(topic, hold, dropsUnsettled) : ""}`) : "",
   ];

@@ -1,6 +1,6 @@
 // What each action on a group asks, shows for confirmation, and reports.
 import { field, make, notice, select, table } from "../../core/admin/page/dom.js";
-import { many, number, visible } from "../../core/admin/page/text.js";
+import { isDeadLetterTopic, many, number, visible } from "../../core/admin/page/text.js";
 import { MortarError } from "../js/src/errors.js";
 import { seek } from "./changes.js";
 import { Origin } from "./cluster.js";
@@ -124,10 +124,14 @@ export function kafkaSeekDialog(cluster, shown, refresh) {
 export function deleteGroupDialog(cluster, kind, name) {
   const isKafka = kind === Kind.KAFKA;
   actionDialog(`Delete ${isKafka ? "Kafka " : ""}group ${visible(name)}`, [], async () => {
-    requireStopped(isKafka ? (await describeKafkaGroup(cluster, name)).members : (await cluster.queries.describeGroup(name)).memberCount);
+    const native = isKafka ? null : await cluster.queries.describeGroup(name);
+    requireStopped(native ? native.memberCount : (await describeKafkaGroup(cluster, name)).members);
+    const effect = native?.topic === name && isDeadLetterTopic(name)
+      ? "It records which dead letters were replayed or skipped. Those that are still stored will wait for a replay again, so their messages can run twice."
+      : "Retention and purges will no longer keep the messages that it has not read.";
     return {
       verb: "Delete",
-      summary: [make("p", "", "Its positions cannot be restored. Retention and purges will no longer keep the messages that it has not read.")],
+      summary: [make("p", "", `Its positions cannot be restored. ${effect}`)],
       run: () => deleteGroup(cluster, kind, name).then(() => notice("good", "The group was deleted")),
     };
   }, () => { location.hash = "topics"; });

@@ -45,6 +45,13 @@ class Commands(PreviewCase):
         self.assertEqual(len(self.cli("dlq", "list", "t", "--timeout", 1).splitlines()), 2)
         self.assertEqual(self.cli("topics", "purge", "t.dlq", "--drop-unsettled", "--yes", says="including up to 2 waiting for a replay"), "purged\t2\t0\n")
 
+    def test_deleting_the_group_of_the_replays_makes_letters_wait_again(self):
+        self.make_letters()
+        self.cli("dlq", "replay", "t", "--limit", 1)
+        self.cli("groups", "delete", "t.dlq", "--yes", says="wait for a replay again")
+        self.assertEqual(self.cli("topics", "purge", "t.dlq", "--dry-run"), "dry_run\t0\t3\n")
+        self.cli("groups", "delete", "g", "--yes", says="no longer keep messages for it")
+
     def confirm_after(self, change, name, *arguments):
         """Returns what the command announces, and its output."""
         keyboard, terminal = pty.openpty()
@@ -148,6 +155,19 @@ class Dialogs(PreviewCase, BrowserCase):
         self.page.evaluate("history.back()")
         self.page.wait("!document.querySelector('dialog')")
         self.assertEqual(len(self.values("t.dlq")), 2)
+
+    def test_deleting_the_group_of_the_replays(self):
+        self.make_letters()
+        self.cli("dlq", "replay", "t", "--limit", 1)
+        self.sign_in()
+        for group, effect in ("t.dlq", "will wait for a replay again"), ("g", "will no longer keep the messages"):
+            self.go(group=group)
+            self.page.click(".console button", "Delete…")
+            self.page.says("dialog", effect)
+            self.page.click("dialog .danger", "Delete")
+            self.assertIn("was deleted", self.outcome())
+            self.page.says(".console h2", "Topics")
+        self.assertEqual(self.client.purge_topic("t.dlq"), (0, 3))
 
     def test_a_seek_on_a_phone(self):
         self.settle_behind_a_delayed_job()

@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "core/client/admin.h"
+#include "core/meta/catalog.h"
 #include "tools/programs/cli/inventory.h"
 #include "tools/programs/cli/kafka_groups.h"
 #include "tools/programs/cli/metadata.h"
@@ -169,11 +170,15 @@ int groups_describe(Fiber& fiber, Session& session, const GroupsDescribe& argume
 }
 
 int groups_delete(Fiber& fiber, Session& session, const GroupsDelete& arguments) {
+    const char* effect =
+        !arguments.is_kafka && arguments.name.ends_with(DLQ_SUFFIX)
+            ? "if it reads the dead letters of that name, those that were replayed or skipped "
+              "wait for a replay again"
+            : "retention and purges no longer keep messages for it";
     const int confirmed = confirm_deletion(
         session, arguments.name,
-        fmt::format("deletes the group {0}: what it has acknowledged is forgotten, "
-                    "and retention and purges no longer keep messages for it",
-                    arguments.name),
+        fmt::format("deletes the group {}: what it has acknowledged is forgotten, and {}",
+                    arguments.name, effect),
         arguments.yes);
     if (confirmed != EXIT_DONE) return confirmed;
     return with_link(fiber, session, [&](client::Link& link) {

@@ -66,8 +66,11 @@ class Console {
   /** @param {unknown} error */
   #signInForm(error) {
     const token = Object.assign(input("token", "password"), { autocomplete: "off", required: true, maxLength: 4096 });
+    // Without a token of its own, the console has tried that of the overview, which the user did not give for this.
+    const note = sessionStorage.getItem(TOKEN_KEY) ? failure("The token was refused", error)
+      : currentToken() ? make("p", "none", "The token that you gave for the overview does not open the console.") : "";
     const form = make("form", "sign-in", make("h2", "", "Sign in"), make("p", "", "The console can do what your token can do on the client port."),
-      field("Token", token), make("button", "primary", "Sign in"), currentToken() ? failure("The token was refused", error) : "");
+      field("Token", token), make("button", "primary", "Sign in"), note);
     form.onsubmit = (event) => {
       event.preventDefault();
       sessionStorage.setItem(TOKEN_KEY, token.value.replace(/[^ -~]/g, "").trim());

@@ -12,8 +12,11 @@ import { capital, visible } from "../../core/admin/page/text.js";
  * @property {boolean} [isRepeatable] the broker recognizes a second run
  */
 
+/** @param {string} text */
+const sentenceCase = (text) => (/^wss?:/.test(text) ? text : capital(text));
+
 /** @param {unknown} error */
-export const reasonOf = (error) => `${capital(visible(messageOf(error))).replace(/\.$/, "")}${error instanceof MortarError ? ` (${error.name})` : ""}.`;
+export const reasonOf = (error) => `${sentenceCase(visible(messageOf(error))).replace(/\.$/, "")}${error instanceof MortarError ? ` (${error.name})` : ""}.`;
 
 /** @type {(title: string, error: unknown) => HTMLElement} */
 export const failure = (title, error) => notice("bad", title, reasonOf(error));

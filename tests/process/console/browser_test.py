@@ -5,6 +5,7 @@ With SCREENSHOTS set to a directory, it saves pictures of the pages there.
 """
 
 import functools
+import hashlib
 import http.server
 import json
 import os
@@ -361,6 +362,18 @@ class Pages(BrowserCase):
         self.go(topic="t")
         self.page.says(".sign-in", "The token was refused")
         self.shoot("sign-in")
+
+    def test_signing_in_after_the_overview_was_opened_with_a_monitor_token(self):
+        self.prepare(1, admin_console=True, admin_requires_token=True)
+        with self.cluster.digests.open("a") as digests:
+            print("monitor", hashlib.sha256(b"only-for-the-overview").hexdigest(), file=digests)
+        self.page.open(f"http://{self.cluster.start().leader().admin}/#topics", "sessionStorage.setItem('token', 'only-for-the-overview')")
+        self.page.says(".sign-in", "does not open the console")
+        self.assertEqual(self.page.texts(".sign-in .bad"), [])
+        for token, scope, text in ("wrong", ".sign-in .bad", "ws://"), (ROOT_TOKEN, ".console h2", "Topics"):
+            self.page.fill(".sign-in", token=token)
+            self.page.click(".sign-in button", "Sign in")
+            self.page.says(scope, text)
 
     def test_other_pages_get_no_socket(self):
         self.start(1)

@@ -207,6 +207,19 @@ struct PeerFrameSent {
     }
 };
 
+// An APPEND without its records.
+struct AppendHead {
+    struct Section {
+        PartitionKey log;
+        Sequence previous;  // the record before the first one
+        Sequence commit_seq;
+        bool has_records = false;
+    };
+    LeaderEpoch leader_epoch;
+    Sequence metadata_commit_seq;
+    std::vector<Section> sections = {};
+};
+
 // One broker's copy of a log.
 struct ReplicaLog {
     std::size_t broker = 0;
@@ -277,7 +290,10 @@ class Checker {
     }                                        // sent by the broker, does not decode
     virtual void on_broker_frame(ConnId) {}  // decoded fine
     virtual void on_connection_end(ConnId) {}
-    virtual void on_peer_frame(const PeerFrameSent&) {}
+    virtual void on_peer_frame(const PeerFrameSent&) {}  // any but APPEND and PING
+    virtual void on_append(const PeerFrameSent&, const AppendHead&) {}
+    // The receiver has taken a HEARTBEAT_OK, READ_INDEX or READ_INDEX_REPLY from its socket. The frame's `now` is that moment.
+    virtual void on_peer_frame_read(const PeerFrameSent&) {}
     // A record of a Kafka batch is acknowledged. Of the result only the sequence is known.
     virtual void on_kafka_record_ok(const PubRequest&, const wire::PubResult&) {}
     // A Kafka client is told that the log is committed up to here.

@@ -60,6 +60,8 @@ const std::vector<CheckerInfo>& checker_list() {
          "nothing that a token may not do, or does after its revocation, takes effect"},
         {35, "complete-backups",
          "a backup is consistent, and holds all that was acknowledged before it began"},
+        {36, "backed-commits",
+         "a leader announces a commit only after a majority of its voters has confirmed it"},
         {40, "reported-corruption",
          "a broker reports the corruption that its recovery or a read meets"},
         {41, "whole-blocks", "no write touches a 4 KiB sector that holds synced records"},
@@ -69,6 +71,8 @@ const std::vector<CheckerInfo>& checker_list() {
         {44, "whole-records",
          "records tile a log, and no commit, truncation or trim on disk splits one"},
         {45, "short-turns", "no fiber of a broker computes for more than 100 ms without a break"},
+        {46, "true-snapshots", "a metadata snapshot restores the catalog from which it was made"},
+        {47, "true-windows", "saved producer windows and transaction indexes agree with their log"},
         {50, "retention-acts", "what a policy or a purge names is removed, from every disk"},
         {51, "durable-admin", "an administrative OK follows its effect, durable on a majority"},
         {52, "added-partitions",
@@ -117,6 +121,8 @@ const std::vector<CheckerInfo>& checker_list() {
         {130, "safe-member-changes",
          "voters change one at a time, and when a change is done the removed brokers are not "
          "needed"},
+        {131, "requested-steps",
+         "each step of a change is one that the operator has asked for, and keeps its distance"},
         {140, "one-lease",
          "a message of a work queue has at most one lease, which does not end early"},
         {141, "settled-stays",
@@ -150,6 +156,9 @@ const std::vector<CheckerInfo>& checker_list() {
         {161, "redirections",
          "the leader sends no consumer back and forth, and none away from the object store"},
         {162, "follower-rights", "an acknowledged revocation holds on every follower"},
+        {163, "read-confirmations",
+         "a leader confirms a fetch only under its lease, after its commits, to a follower in "
+         "sync"},
     };
     return CHECKERS;
 }

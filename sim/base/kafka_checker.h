@@ -52,6 +52,12 @@ struct KafkaFetchAnswer {
     const kafka_wire::Fetch::Fetched& result;
     MonoTime sent_at;  // of the request
     MonoTime answered_at;
+    int version = 0;
+    std::string_view client_rack = {};
+    // As the request names them for this partition: Kafka's, which count from 0, or -1.
+    std::int32_t leader_epoch = -1;
+    std::int32_t last_fetched_epoch = -1;
+    bool names_any_epoch = false;  // for some partition of its session
 };
 
 // One partition of an OffsetCommit request or an OffsetFetch response.

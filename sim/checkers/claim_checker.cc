@@ -6,6 +6,7 @@
 #include "sim/checkers/checkers.h"
 #include "sim/checkers/synced_copies.h"
 #include "sim/image/journal_view.h"
+#include "sim/image/seen_windows.h"
 
 namespace mortar::sim {
 namespace {

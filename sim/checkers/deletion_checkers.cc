@@ -1,8 +1,10 @@
 // 153: an object is deleted only once no reader can need it and the deletion delay has passed, and never by a restored cluster.
+//      A leader deletes an abandoned upload of another term only after it has led for that delay.
 // 156: on a calm cluster, the store ends up with the objects that hold retained records, and no others.
 #include <fmt/format.h>
 
 #include "core/base/assert.h"
+#include "core/tier/object_names.h"
 #include "sim/checkers/store_checker.h"
 #include "sim/checkers/subjects.h"
 
@@ -30,13 +32,19 @@ class DeletionsSafe final : public StoreChecker {
         judge_deletion(event);
     }
 
+    void on_disk(BrokerNode& broker, const DiskOperation& done) override {
+        if (done.op != DiskOp::RENAME || done.to_path != "replica/state") return;
+        if (const std::optional<SeenState> state = read_state(broker.cached_image()))
+            first_promised_at_.try_emplace(state->promised_epoch, scene_.world.now());
+    }
+
   private:
     // If the index takes up an object that was swept, checker 151 misses it there.
     void judge_deletion(const StoreEvent& event) {
         const ObjectWatch::Use* use = scene_.objects.use_of(event.name);
         MORTAR_SOMETIMES(use == nullptr && scene_.bucket.find(event.name) != nullptr,
                          "objects: an abandoned upload is deleted");
-        if (use == nullptr) return add_checks(1);
+        if (use == nullptr) return judge_sweep(event);
         const ObjectWatch::Partition& partition = scene_.objects.partitions().at(use->log);
         MORTAR_SOMETIMES(partition.is_deleted, "objects: those of a deleted topic are deleted");
         MORTAR_SOMETIMES(!partition.is_deleted, "objects: an expired one is deleted");
@@ -56,7 +64,45 @@ class DeletionsSafe final : public StoreChecker {
               });
     }
 
+    // The cluster may have been started from old copies of its disks, and a later backup may need the object.
+    void judge_sweep(const StoreEvent& event) {
+        add_checks(1);
+        if (event.stage != StoreEvent::Stage::SENT || !is_own(event) ||
+            scene_.view.clone != nullptr || !scene_.view.clocks_keep_margin)
+            return;
+        const std::optional<ObjectName> name = ObjectName::parse(event.name);
+        if (!name || may_be_indexed(name->key, event.name)) return;
+        const auto deleter = std::ranges::find_if(
+            scene_.brokers, [&event](const auto& each) { return &each->node() == event.node; });
+        if (deleter == scene_.brokers.end()) return;
+        const ReplicaView office = (*deleter)->replica_view();
+        const auto began = first_promised_at_.find(office.leader_epoch);
+        if (!office.is_leader || office.leader_epoch == name->leader_epoch ||
+            began == first_promised_at_.end())
+            return;
+        const Duration led = scene_.world.now() - began->second;
+        judge(on_fastest_clock(led) >= delay_,
+              "a leader deletes another term's upload only after it has led for the deletion delay",
+              [&] {
+                  return Seen{fmt::format("{} deletes {} after at most {} of {} ms",
+                                          event.node->name(), event.name, led.to_ms(),
+                                          delay_.to_ms())};
+              });
+    }
+
+    // As an object that had expired before the catalog named it.
+    bool may_be_indexed(PartitionKey log, const std::string& name) const {
+        if (scene_.view.may_be_deleted(log.topic_id)) return true;
+        const auto found = scene_.objects.partitions().find(log);
+        if (found == scene_.objects.partitions().end()) return false;
+        const ObjectWatch::Partition& partition = found->second;
+        return partition.entries.size() < partition.state.index_last.value ||
+               std::ranges::any_of(partition.entries,
+                                   [&name](const auto& each) { return each.second.name == name; });
+    }
+
     Duration delay_;
+    std::map<LeaderEpoch, MonoTime> first_promised_at_;
     std::set<std::string> own_;  // that this cluster has sent
 };
 

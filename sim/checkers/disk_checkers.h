@@ -1,4 +1,4 @@
-// The checkers that judge the disk operations of brokers: 40 to 43.
+// The checkers that judge the disk operations of brokers: 40 to 43, and 46.
 #pragma once
 
 #include <memory>
@@ -20,5 +20,6 @@ std::unique_ptr<DiskChecker> make_corruption_checker(Violations& violations);
 std::unique_ptr<DiskChecker> make_block_checker(const Params& params, Violations& violations);
 std::unique_ptr<DiskChecker> make_order_checker(const WorldView& world, Violations& violations);
 std::unique_ptr<DiskChecker> make_mark_checker(Violations& violations);
+std::unique_ptr<DiskChecker> make_snapshot_checker(Violations& violations);
 
 }  // namespace mortar::sim

@@ -137,6 +137,10 @@ class ElectionSound : public Checker {
                 return on_installed(frame, frame.as<peer::Installed>().leader_epoch);
             case peer::Op::FLUSHED:
                 return on_flushed(frame.from, frame.as<peer::Flushed>());
+            case peer::Op::PROBE:
+                return on_probe(frame);
+            case peer::Op::PROBE_REPLY:
+                return on_probe_reply(frame);
             case peer::Op::FETCH:
                 return on_read(frame, frame.as<peer::Fetch>());
             case peer::Op::EPOCH_END:
@@ -178,6 +182,7 @@ class ElectionSound : public Checker {
         std::map<LeaderEpoch, std::size_t> candidates;  // whom it voted for, itself too
         std::map<LeaderEpoch, std::uint64_t> led_in;    // which life
         peer::PromiseGiven promise;                     // the last one
+        LeaderEpoch stood_in;                           // the last one
         LeaderEpoch may_cut_for;                        // the newest that may change its logs
         std::map<PartitionKey, Sequence> confirmed;     // since then
     };
@@ -188,12 +193,16 @@ class ElectionSound : public Checker {
         // The installed epochs of whose voters a majority was bound at one moment, without a later installation.
         std::set<LeaderEpoch> bases;
         std::set<std::size_t> wiped_since;
+        std::map<std::size_t, ConnId> vote_connections;
+        BrokerSet probed;  // on that connection, after a majority had voted
+        BrokerSet confirmed;
         BrokerSet followers;
         bool has_served = false;
     };
 
     void on_prepare(const PeerFrameSent& frame, LeaderEpoch leader_epoch) {
         may_cut(frame.from, leader_epoch);
+        voters_[frame.from].stood_in = std::max(voters_[frame.from].stood_in, leader_epoch);
         if (const std::optional<SeenState> state = read_state(world_.durable[frame.from]))
             judge_once(frame.from, state->installed_epoch, leader_epoch, frame.from);
     }
@@ -201,6 +210,7 @@ class ElectionSound : public Checker {
         if (promise.is_blank) return;
         judge_once(frame.from, promise.installed_epoch, promise.leader_epoch, frame.to);
         voters_[frame.from].promise = promise;
+        elections_[{promise.leader_epoch, frame.to}].vote_connections[frame.from] = frame.conn;
         for (const auto& [log, confirmed] : voters_[frame.from].confirmed)
             judge_told(frame.from, log, confirmed);
     }
@@ -226,6 +236,41 @@ class ElectionSound : public Checker {
         });
     }
 
+    // The candidate's latest election, if this frame is on the connection that carried the voter's vote in it.
+    Election* election_on(ConnId conn, std::size_t candidate, std::size_t voter) {
+        const auto found = elections_.find({voters_[candidate].stood_in, candidate});
+        if (found == elections_.end()) return nullptr;
+        const auto vote = found->second.vote_connections.find(voter);
+        const bool is_same = vote != found->second.vote_connections.end() && vote->second == conn;
+        return is_same ? &found->second : nullptr;
+    }
+    void on_probe(const PeerFrameSent& frame) {
+        Election* election = election_on(frame.conn, frame.from, frame.to);
+        if (election != nullptr && !election->bases.empty()) election->probed.set(frame.to);
+    }
+    void on_probe_reply(const PeerFrameSent& frame) {
+        Election* election = election_on(frame.conn, frame.to, frame.from);
+        if (election != nullptr && election->probed[frame.from])
+            election->confirmed.set(frame.from);
+    }
+    void judge_confirmed(std::size_t leader, const Election& election, LeaderEpoch leader_epoch) {
+        const auto is_confirmed = [&](LeaderEpoch base) {
+            const BrokerSet voters = world_.voters_in(base);
+            const bool has_changed = world_.members && world_.members->epochs().contains(base) &&
+                                     world_.members->epochs().at(base).membership;
+            return (voters.count() <= 3 && !has_changed) ||
+                   is_majority_of(BrokerSet(election.confirmed).set(leader), voters);
+        };
+        judge(
+            std::ranges::any_of(election.bases, is_confirmed),
+            "with five nodes or changed members, a majority confirms its votes after the last one",
+            [&] {
+                return Seen{fmt::format("broker{} leads in leader_epoch {} with {} confirmations",
+                                        leader + 1, leader_epoch.value,
+                                        election.confirmed.count())};
+            });
+    }
+
     void on_install(const PeerFrameSent& frame, const peer::Install& install) {
         may_cut(frame.to, install.leader_epoch);
         if (!voters_[frame.from].led_in.try_emplace(install.leader_epoch, frame.life).second)
@@ -239,7 +284,9 @@ class ElectionSound : public Checker {
                                           frame.from + 1, install.leader_epoch.value,
                                           election.vote_count)};
               });
-        if (world_.members && !election.bases.empty()) judge_voters(frame.from, election, install);
+        if (election.bases.empty()) return;
+        judge_confirmed(frame.from, election, install.leader_epoch);
+        if (world_.members) judge_voters(frame.from, election, install);
     }
     // A sole voter sends no PREPARE.
     void count_sole_vote(Election& election, std::size_t leader, LeaderEpoch leader_epoch) const {
@@ -355,6 +402,7 @@ std::vector<std::unique_ptr<Checker>> make_election_checkers(const WorldView& wo
     std::vector<std::unique_ptr<Checker>> checkers;
     checkers.push_back(std::make_unique<LeaseBacked>(world, violations));
     checkers.push_back(std::make_unique<ElectionSound>(world, violations));
+    checkers.push_back(make_commit_checker(world, violations));
     return checkers;
 }
 

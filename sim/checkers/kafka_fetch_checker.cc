@@ -53,6 +53,11 @@ class KafkaFetchesTrue final : public KafkaChecker {
         expect(has_transactions_ || fetched.last_stable_offset == fetched.high_watermark,
                "without transactions, the last stable offset is the high watermark", log,
                fetched.last_stable_offset, "is not");
+        expect(fetched.version < 5 || is_deleted(log) ||
+                   (fetched.start_offset >= known_before(ticks, logs_[log].starts) &&
+                    fetched.start_offset <= start_of(log)),
+               "a fetch names the first offset that retention has kept", log, fetched.start_offset,
+               "is named");
         note_end(ticks, log, fetched.high_watermark);
         note_start(ticks, log);
     }

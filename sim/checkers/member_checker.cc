@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "core/replica/promise.h"
 #include "sim/checkers/synced_copies.h"
 
 namespace mortar::sim {
@@ -32,7 +33,61 @@ void MemberChecker::on_pub_ok(const PubRequest& request, const wire::PubResult& 
 }
 
 void MemberChecker::on_peer_frame(const PeerFrameSent& frame) {
-    if (frame.op == peer::Op::INSTALL || frame.op == peer::Op::INSTALLED) on_idle();
+    if (frame.to == STRANGER) return;
+    if (frame.op == peer::Op::PREPARE) {
+        judge_candidate(frame.from, frame.as<peer::Prepare>().leader_epoch);
+    } else if (frame.op == peer::Op::PROMISE) {
+        const auto vote = frame.as<peer::PromiseGiven>();
+        if (!vote.is_blank) judge_named(frame.from, vote.installed_epoch, vote.membership);
+    } else if (frame.op == peer::Op::INSTALL) {
+        judge_install(frame, frame.as<peer::Install>());
+        on_idle();
+    } else if (frame.op == peer::Op::INSTALLED) {
+        judge_saved(frame.from, frame.as<peer::Installed>().leader_epoch);
+        on_idle();
+    }
+}
+
+void MemberChecker::judge_candidate(std::size_t broker, LeaderEpoch leader_epoch) {
+    const LeaderEpoch installed =
+        read_state(world_.durable[broker]).value_or(SeenState{}).installed_epoch;
+    if (installed == LeaderEpoch(0) || installed >= leader_epoch) return;
+    judge(world_.voters_in(installed)[broker], "only a voter stands for election", [&] {
+        return Seen{
+            fmt::format("broker{} stands in leader_epoch {}", broker + 1, leader_epoch.value)};
+    });
+}
+
+void MemberChecker::judge_install(const PeerFrameSent& frame, const peer::Install& install) {
+    judge_named(frame.from, install.leader_epoch, install.membership);
+    const VoterHistory::Epoch epoch{install.membership,
+                                    world_.members->voters_of(install.membership)};
+    judge(epoch.voters[frame.from] && epoch.members()[frame.to],
+          "a leader is a voter, and installs only members", [&] {
+              return Seen{fmt::format("broker{} installs broker{} among {}", frame.from + 1,
+                                      frame.to + 1, list_members(epoch))};
+          });
+}
+
+void MemberChecker::judge_saved(std::size_t broker, LeaderEpoch leader_epoch) {
+    const Result<Promise> state =
+        decode_promise(world_.durable[broker].read("replica/state", 0, UINT32_MAX));
+    if (state.ok() && state->installed_epoch == leader_epoch)
+        judge_named(broker, leader_epoch, state->membership);
+}
+
+// An epoch's members are first seen on the disk of its leader.
+void MemberChecker::judge_named(std::size_t broker, LeaderEpoch leader_epoch,
+                                const std::optional<ClusterMembership>& named) {
+    const auto& epochs = world_.members->epochs();
+    const auto epoch = epochs.find(leader_epoch);
+    if (epoch == epochs.end()) return;
+    judge(named == epoch->second.membership, "all nodes save and name the members of their epoch",
+          [&] {
+              return Seen{fmt::format("in leader_epoch {}, broker{} has {} instead of {}",
+                                      leader_epoch.value, broker + 1, list_members({named, {}}),
+                                      list_members(epoch->second))};
+          });
 }
 
 void MemberChecker::on_idle() {
@@ -54,6 +109,14 @@ void MemberChecker::judge_step(const VoterHistory::Epoch& before,
     judge((before.voters ^ after.voters).count() <= 1, "the voters change by one at a time", seen);
     judge((after.voters & ~before.voters & ~before.complete).none(),
           "a learner becomes a voter only after it has caught up", seen);
+    if (before.voters != after.voters) {
+        judge(is_majority_of(before.complete, before.voters) &&
+                  is_majority_of(before.complete, after.voters),
+              "a step needs every log on a majority of the present voters and of the next ones",
+              seen);
+        judge((before.members() & ~before.voters & ~before.complete).none(),
+              "the voters change only after all learners have caught up", seen);
+    }
 
     const ClusterMembership earlier = before.membership.value_or(ClusterMembership{});
     const ClusterMembership later = after.membership.value_or(ClusterMembership{});
@@ -63,6 +126,19 @@ void MemberChecker::judge_step(const VoterHistory::Epoch& before,
     const BrokerSet newly_named = (after.members() & ~before.members()) |
                                   (leaving_brokers(later) & ~leaving_brokers(earlier));
     judge(!earlier.is_changing() || newly_named.none(), "one change runs at a time", seen);
+    judge((before.voters & ~after.voters & ~leaving_brokers(earlier)).none(),
+          "only a voter that was marked as leaving is removed", seen);
+    const std::size_t staying_count = (after.members() & ~leaving_brokers(later)).count();
+    judge(staying_count >= 1 && staying_count <= 5 && after.voters.count() <= 6 &&
+              after.members().count() <= 8,
+          "a change leaves one to five nodes, with at most six voters and eight nodes on the way",
+          seen);
+    const auto keeps_slot = [&later](const ClusterMember& member) {
+        const ClusterMember* same = later.find(member.node_id);
+        return same == nullptr || same->slot == member.slot;
+    };
+    judge(later.version > earlier.version && std::ranges::all_of(earlier.members, keeps_slot),
+          "a step raises the version, and gives no member another range of producer ids", seen);
 }
 
 void MemberChecker::on_change_done(const ClusterMembership& membership) {
@@ -70,6 +146,14 @@ void MemberChecker::on_change_done(const ClusterMembership& membership) {
     judge(!membership.is_changing() && present.membership &&
               present.membership->version >= membership.version,
           "a change is reported as done only after its last step is established",
+          [&] { return Seen{"the members are " + list_members(present)}; });
+    const auto is_complete = [&membership](const auto& each) {
+        const VoterHistory::Epoch& epoch = each.second;
+        return epoch.membership && epoch.membership->version == membership.version &&
+               is_majority_of(epoch.complete, epoch.voters);
+    };
+    judge(std::ranges::any_of(world_.members->epochs(), is_complete),
+          "a change is reported as done only when a majority of the voters has every log",
           [&] { return Seen{"the members are " + list_members(present)}; });
     DurableLogs logs(world_.durable);
     SyncedCopies synced(world_, logs);

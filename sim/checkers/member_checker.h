@@ -1,5 +1,6 @@
 // 130: the members change by one voter at a time and by one change at a time, a learner votes only after it has caught up, and a removed
 // id never returns. When a change is reported as done, the remaining voters hold all that was acknowledged.
+// A step needs every log on a majority of both sets of voters. Only voters stand and lead, and all nodes of an epoch name its members.
 // Checker 22 judges the elections that carry out the steps.
 #pragma once
 
@@ -25,6 +26,11 @@ class MemberChecker : public Checker {
     void on_change_done(const ClusterMembership& membership);
 
   private:
+    void judge_candidate(std::size_t broker, LeaderEpoch leader_epoch);
+    void judge_install(const PeerFrameSent& frame, const peer::Install& install);
+    void judge_named(std::size_t broker, LeaderEpoch leader_epoch,
+                     const std::optional<ClusterMembership>& named);
+    void judge_saved(std::size_t broker, LeaderEpoch leader_epoch);
     void judge_step(const VoterHistory::Epoch& before, const VoterHistory::Epoch& after);
 
     const WorldView& world_;

@@ -54,6 +54,9 @@ class DeliveryModel : public Checker {
             total += tap.check_count();
         }
         add_checks(total - std::exchange(counted_, total));
+        if (const std::optional<Seen> wrong = shared_.ledger.take_wrong_cursor())
+            judge(false, "D1, D4, W2: a cursor holds every entry before it",
+                  [&] { return *wrong; });
     }
 
     void on_group_view(const GroupView& view) override {

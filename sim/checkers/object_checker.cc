@@ -19,7 +19,7 @@ class ObjectsComplete final : public StoreChecker {
         if (partition.is_deleted) return;
         const PartitionTier& state = partition.state;
         std::uint64_t covered = partition.trimmed.value;
-        std::uint64_t previous_last = 0;
+        const SeenEntry* previous = nullptr;
         for (Sequence next = state.index_expired.next(); next <= state.index_last;
              next = next.next()) {
             const auto found = partition.entries.find(next);
@@ -27,10 +27,12 @@ class ObjectsComplete final : public StoreChecker {
                    "has an index record that no disk holds intact");
             if (found == partition.entries.end()) return;
             const SeenEntry& entry = found->second;
-            expect(entry.first > previous_last, "the objects in use ascend", log, entry.first,
-                   "is in two objects");
+            expect(previous == nullptr || entry.first > previous->last, "the objects in use ascend",
+                   log, entry.first, "is in two objects");
             expect(entry.first <= covered + 1, COVERS, log, covered + 1, "is in no object");
-            previous_last = entry.last;
+            if (previous != nullptr && !judged_.contains(entry.name))
+                judge_running_totals(log, *previous, entry);
+            previous = &entry;
             covered = std::max(covered, entry.last);
             if (entry.last > partition.trimmed.value) judge_object(log, partition, entry);
         }
@@ -43,6 +45,22 @@ class ObjectsComplete final : public StoreChecker {
     static constexpr const char* COVERS =
         "the objects and the local log cover every retained record";
     static constexpr const char* TRUE_INDEX = "an index record describes its object";
+
+    // Size limits, age limits and searches by time rely on them.
+    void judge_running_totals(PartitionKey log, const SeenEntry& previous, const SeenEntry& entry) {
+        SeenTotals sum = previous.before;
+        for (const SeenEntry::Block& block : previous.blocks) {
+            const SeenTotals& more = block.totals;
+            sum = {sum.record_count + more.record_count, sum.record_bytes + more.record_bytes,
+                   sum.kafka_bytes + more.kafka_bytes,
+                   std::max(sum.highest_stored_unix_ms, more.highest_stored_unix_ms),
+                   std::max(sum.highest_event_unix_ms, more.highest_event_unix_ms)};
+        }
+        expect(entry.before == sum &&
+                   entry.bytes_before == previous.bytes_before + previous.size_bytes,
+               "an index record continues the totals of the one before it", log, entry.first,
+               "begins an object with others");
+    }
 
     void judge_object(PartitionKey log, const ObjectWatch::Partition& partition,
                       const SeenEntry& entry) {
@@ -76,6 +94,9 @@ class ObjectsComplete final : public StoreChecker {
             message.is_gap || is_imported ||
                 std::cmp_less_equal(message.timestamp_unix_ms, block.totals.highest_stored_unix_ms),
             TRUE_INDEX, log, sequence, "was stored after the latest time of its block");
+        expect(!message.is_from_kafka || message.is_plain() ||
+                   message.event_unix_ms <= block.totals.highest_event_unix_ms,
+               TRUE_INDEX, log, sequence, "has a timestamp above the highest of its block");
     }
 
     void judge_outcome(PartitionKey log, const SeenEntry& entry, const SeenBlock& block,

@@ -128,11 +128,12 @@ class PropertiesKept : public Checker {
         if (death.sequence - 1 >= source.size()) return;
         MORTAR_SOMETIMES(letter.headers_digest != 0, "checker: a dead letter has headers");
         MORTAR_SOMETIMES(is_long(log.topic_id), "checker: a dead letter has a long topic id");
-        auto [expected, is_from_kafka] = source[death.sequence - 1];
-        // A share group adds a header for the Kafka fields that a native message cannot hold.
-        if (is_from_kafka && letter.headers_digest != 0)
-            expected.headers_digest = letter.headers_digest;
-        judge(inherits(letter, expected),
+        const auto& [expected, is_from_kafka] = source[death.sequence - 1];
+        // A share group appends a header for the Kafka fields that a native message cannot hold.
+        const bool has_kafka_fields = is_from_kafka &&
+                                      letter.inherited_headers_digest == expected.headers_digest &&
+                                      letter.first_timestamp_unix_ms == expected.timestamp_unix_ms;
+        judge(inherits(letter, expected) || has_kafka_fields,
               "a dead letter has the headers and the timestamp of its message", [&] {
                   return seen_at(log, letter.sequence,
                                  fmt::format("differs from source sequence {}", death.sequence));

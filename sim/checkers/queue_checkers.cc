@@ -64,6 +64,17 @@ std::optional<std::uint64_t> QueueCheckers::due_time(PartitionKey log, std::uint
     return found == due_times_.end() ? std::nullopt : std::optional(found->second);
 }
 
+void QueueCheckers::on_share_answer(TopicId topic_id, std::int32_t partition, std::int64_t offset,
+                                    std::int8_t type) {
+    share_answers_[topic_id][{partition, offset + 1}] |= 1U << type;
+}
+
+bool QueueCheckers::was_sent(model::ShareAnswer answer, PartitionKey log, std::uint64_t sequence) {
+    const auto topic = share_answers_.find(log.topic_id);
+    if (topic == share_answers_.end()) return true;
+    return (topic->second[{log.partition.value, sequence}] >> std::to_underlying(answer) & 1) != 0;
+}
+
 model::QueuePast::Fate QueueCheckers::fate_of(const GroupPartition& where, Sequence sequence) {
     const model::QueuePast& past = history_[{where.group_id.value, where.key.partition.value}];
     const auto found = past.messages.find(sequence.value);

@@ -25,6 +25,10 @@ class QueueCheckers final : public QueueJudge {
     void on_job(std::string_view key, std::string_view value, std::uint64_t due_unix_ms);
     bool is_replay(PartitionKey log, std::uint64_t sequence) override;
     std::optional<std::uint64_t> due_time(PartitionKey log, std::uint64_t sequence) override;
+    // Before the answer is sent. The type is Kafka's.
+    void on_share_answer(TopicId topic_id, std::int32_t partition, std::int64_t offset,
+                         std::int8_t type);
+    bool was_sent(model::ShareAnswer answer, PartitionKey log, std::uint64_t sequence) override;
 
     // A worker was told that its acknowledgement has succeeded.
     void on_acknowledged(const GroupPartition& where, Sequence sequence);
@@ -53,6 +57,9 @@ class QueueCheckers final : public QueueJudge {
     std::array<RuleChecker*, model::QUEUE_RULE_COUNT> checkers_{};
     model::QueueHistory history_;
     std::unordered_map<std::uint64_t, std::uint64_t> due_times_;  // by digest
+    // By topic, partition and sequence, with one bit for each type.
+    std::map<TopicId, std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint32_t>>
+        share_answers_;
 };
 
 }  // namespace mortar::sim

@@ -14,8 +14,8 @@ namespace mortar::sim {
 namespace {
 
 constexpr int VALID_FRAMES_CHECKER = 14;
-constexpr std::array CHECKERS_OF_MESSAGES = {1,  3,  6,  7,  8,  10, 12, 14,
-                                             18, 20, 21, 22, 25, 31, 93, 130};
+constexpr std::array CHECKERS_OF_MESSAGES = {1,  3,  6,  7,  8,  10, 12, 14, 18,
+                                             20, 21, 22, 25, 31, 36, 93, 130};
 
 }  // namespace
 

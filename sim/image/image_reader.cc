@@ -8,7 +8,6 @@
 #include "core/base/assert.h"
 #include "core/base/bytes.h"
 #include "core/base/hash.h"
-#include "core/base/varint.h"
 #include "core/replica/replicated_log.h"
 #include "sim/image/journal_view.h"
 
@@ -129,61 +128,6 @@ SeenEnd read_start_file(const Image& image, const std::string& path) {
     ByteReader reader(body);
     const std::uint64_t trimmed = reader.u64();
     return {trimmed, reader.u64()};
-}
-
-namespace {
-
-std::uint64_t last_of_plain_producer(ByteReader& reader) {
-    (void)reader.u64();
-    std::uint64_t last = 0;
-    for (std::uint32_t runs = reader.u32(); runs > 0 && !reader.failed(); --runs) {
-        (void)reader.u64();
-        const std::uint64_t first = reader.u64();
-        last = std::max(last, first + reader.u32() - 1);
-    }
-    return last;
-}
-
-std::uint64_t sum_of_packed_column(ByteReader& reader, std::size_t count) {
-    if (count == 0) return 0;
-    std::uint64_t sum = count * read_varint(reader);
-    const std::size_t width = count == 1 ? 0 : reader.u8();
-    if (width == 0) return sum;
-    const ByteSpan bits = reader.bytes((count * width + 7) / 8);
-    for (std::size_t at = 0; at < count * width && !reader.failed(); ++at)
-        sum += (std::to_integer<std::uint64_t>(bits[at / 8] >> at % 8) & 1) << at % width;
-    return sum;
-}
-
-std::uint64_t last_of_packed_producer(ByteReader& reader) {
-    (void)read_varint(reader);
-    std::uint64_t first = 0;
-    std::uint64_t end = 0;
-    for (std::size_t blocks = reader.u8(); blocks > 0; --blocks) {
-        first += read_varint(reader);
-        const std::size_t runs = reader.u8();
-        end = first + sum_of_packed_column(reader, runs);
-        end += sum_of_packed_column(reader, runs - 1);
-    }
-    return end - 1;
-}
-
-}  // namespace
-
-Sequence last_in_start_windows(const Image& image, const std::string& path) {
-    constexpr std::size_t VERSION_AT = 16 + 4;
-    const std::vector<std::byte> body = read_checked_file(image, path);
-    ByteReader reader(body);
-    (void)reader.bytes(VERSION_AT);
-    const bool is_packed = reader.u8() == 2;
-    (void)reader.bytes(4 + 8);  // the checksum and through_sequence
-    std::uint64_t last = 0;
-    for (std::uint32_t producers = reader.u32(); producers > 0 && !reader.failed(); --producers) {
-        (void)reader.u64();
-        last = std::max(
-            last, is_packed ? last_of_packed_producer(reader) : last_of_plain_producer(reader));
-    }
-    return Sequence(last);
 }
 
 std::string partition_folder(std::uint32_t topic_id, std::uint16_t partition) {

@@ -113,8 +113,6 @@ std::optional<SeenState> read_state(const Image& image);
 // The last record that a log's checkpoint (MMQC; of the metadata MMMD) and its producer windows (MMPW) cover; 0 without the file.
 Sequence checkpointed_through(const Image& image, PartitionKey key);
 Sequence windows_through(const Image& image, PartitionKey key);
-// The last record that the producer windows in a start file name; 0 if they name none.
-Sequence last_in_start_windows(const Image& image, const std::string& path);
 // 0 before the first truncation in storage format 2.
 std::uint64_t read_cut_id(const Image& image, PartitionKey key);
 // The body of a file that begins with magic, checksum and version; empty if it is absent or corrupt.

@@ -24,6 +24,7 @@ constexpr std::size_t MUTATION_ALIGNMENT = 512;
 constexpr std::size_t MUTATION_CHECKSUM_AT = 4;
 constexpr std::size_t MUTATION_TYPE_AT = 8;
 constexpr std::size_t MUTATION_ID_AT = 10;
+constexpr std::size_t MUTATION_EPOCH_AT = 18;
 constexpr std::size_t MUTATION_TIME_AT = 26;
 constexpr std::size_t MUTATION_HEAD_BYTES = 34;
 constexpr std::uint16_t TOPIC_CREATED = 1;
@@ -169,6 +170,8 @@ std::vector<SeenTierStep> read_tier_steps(ByteSpan bytes) {
         ByteReader reader(record.subspan(MUTATION_HEAD_BYTES));
         for (std::size_t left = reader.u16(); left > 0; --left) {
             SeenTierStep& step = steps.emplace_back();
+            step.mutation = MutationId(load_be<std::uint64_t>(&record[MUTATION_ID_AT]));
+            step.leader_epoch = LeaderEpoch(load_be<std::uint64_t>(&record[MUTATION_EPOCH_AT]));
             step.source = read_step_partition(reader);
             step.local_after = Sequence(reader.u64());
             (void)reader.bytes(NUMBER_BYTES);  // the last uploaded record

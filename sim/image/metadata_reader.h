@@ -35,6 +35,8 @@ std::vector<SeenSwitch> read_switches(std::span<const std::byte> bytes);
 
 // One partition of a mutation that advances object storage.
 struct SeenTierStep {
+    MutationId mutation;
+    LeaderEpoch leader_epoch;
     PartitionKey source;
     Sequence local_after;
     Sequence index_expired;

@@ -15,18 +15,30 @@ SeenTotals read_object_totals(ByteReader& reader) {
     return totals;
 }
 
+// What the record counts for in `retention.bytes`.
+std::uint64_t kafka_bytes_of(ByteSpan record, const ParsedRecord& parsed) {
+    constexpr std::size_t KIND_OFFSET = 52;
+    constexpr std::byte KAFKA_BATCH{4};
+    constexpr std::byte GAP{6};
+    constexpr std::size_t BYTES_BEFORE_BATCH_CRC = 17;
+    if (record[KIND_OFFSET] == KAFKA_BATCH) return BYTES_BEFORE_BATCH_CRC + parsed.value.size();
+    return record[KIND_OFFSET] == GAP ? 0 : parsed.size_bytes;
+}
+
 std::optional<SeenBlock> parse_object_block(ByteSpan bytes, const SeenEntry::Block& expected) {
     if (crc32c(bytes) != expected.checksum || expected.totals.record_bytes > bytes.size())
         return std::nullopt;
     SeenBlock block;
     std::uint64_t next = expected.first;
     std::uint64_t record_count = 0;
+    std::uint64_t kafka_bytes = 0;
     for (ByteSpan rest = bytes.first(expected.totals.record_bytes); !rest.empty(); ++record_count) {
         const std::optional<ParsedRecord> parsed = parse_seen_record(rest);
         if (!parsed || parsed->head.sequence != next) return std::nullopt;
         const std::span<const SeenRecord> messages = parsed->messages();
         block.messages.insert(block.messages.end(), messages.begin(), messages.end());
         next = parsed->last() + 1;
+        kafka_bytes += kafka_bytes_of(rest, *parsed);
         rest = rest.subspan(parsed->size_bytes);
     }
     ByteReader reader(bytes.subspan(expected.totals.record_bytes));
@@ -37,7 +49,7 @@ std::optional<SeenBlock> parse_object_block(ByteSpan bytes, const SeenEntry::Blo
         abort.marker = reader.u64();
     }
     if (reader.failed() || next != expected.last + 1 ||
-        record_count != expected.totals.record_count)
+        record_count != expected.totals.record_count || kafka_bytes != expected.totals.kafka_bytes)
         return std::nullopt;
     return block;
 }
@@ -50,8 +62,8 @@ std::optional<SeenEntry> parse_index_record(ByteSpan value) {
     SeenEntry entry;
     entry.name = as_string_view(reader.bytes(reader.u16()));
     entry.size_bytes = reader.u64();
-    (void)reader.u64();  // the bytes of earlier objects, and their totals
-    (void)read_object_totals(reader);
+    entry.bytes_before = reader.u64();
+    entry.before = read_object_totals(reader);
     for (std::size_t left = reader.u16(); left > 0; --left) {
         const std::uint64_t leader_epoch = reader.u64();
         entry.leader_epochs[reader.u64()] = leader_epoch;

@@ -34,6 +34,8 @@ struct SeenEntry {
 
     std::string name;
     std::uint64_t size_bytes = 0;
+    std::uint64_t bytes_before = 0;  // of the earlier objects
+    SeenTotals before;
     std::uint64_t first = 0;
     std::uint64_t last = 0;
     std::map<std::uint64_t, std::uint64_t> leader_epochs;  // by the sequence at which each begins

@@ -59,6 +59,17 @@ std::uint64_t digest_of_key(ByteSpan key) {
     return payload_digest(key.data(), key.size(), nullptr, 0);
 }
 
+std::optional<std::uint64_t> digest_before_kafka_fields(ByteSpan headers) {
+    for (ByteReader reader(headers); reader.remaining() > 0 && !reader.failed();) {
+        const std::size_t start = reader.offset();
+        const ByteSpan name = reader.bytes(reader.u8());
+        (void)reader.bytes(reader.u16());
+        if (reader.finished() && as_string_view(name) == "mortarmq-kafka-fields")
+            return start == 0 ? 0 : payload_digest(nullptr, 0, headers.data(), start);
+    }
+    return std::nullopt;
+}
+
 void read_content(ByteSpan key, ByteSpan value, ByteSpan extensions, SeenRecord& record) {
     record.digest = payload_digest(key.data(), key.size(), value.data(), value.size());
     if (!key.empty()) record.key_digest = digest_of_key(key);
@@ -68,6 +79,8 @@ void read_content(ByteSpan key, ByteSpan value, ByteSpan extensions, SeenRecord&
         const ByteSpan bytes = reader.bytes(reader.u32());
         if (type == EXTENSION_OF_HEADERS)
             record.headers_digest = payload_digest(nullptr, 0, bytes.data(), bytes.size());
+        if (type == EXTENSION_OF_HEADERS && record.death)
+            record.inherited_headers_digest = digest_before_kafka_fields(bytes);
         if (type == EXTENSION_OF_FIRST_TIME)
             record.first_timestamp_unix_ms = ByteReader(bytes).u64();
         if (type == EXTENSION_OF_BATCH) {

@@ -70,6 +70,8 @@ struct SeenRecord {
     std::uint64_t key_digest = 0;      // 0: no key
     std::int64_t event_unix_ms = 0;    // the timestamp in a Kafka batch
     SharedChunk chunk = {};
+    // Of a dead letter whose last header is mortarmq-kafka-fields: as headers_digest, of the headers before that one.
+    std::optional<std::uint64_t> inherited_headers_digest = {};
     bool operator==(const SeenRecord&) const = default;
 
     bool is_plain() const { return span.first == 0; }

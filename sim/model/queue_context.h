@@ -22,6 +22,9 @@ inline constexpr std::size_t QUEUE_RULE_COUNT = 7;
 
 enum class Sharing : std::uint8_t { EXCLUSIVE, NATIVE, KAFKA };
 
+// As Kafka numbers them.
+enum class ShareAnswer : std::uint8_t { GAP, ACCEPT, RELEASE, REJECT, RENEW };
+
 struct QueuePolicy {
     Sharing sharing = Sharing::EXCLUSIVE;
     Time lease = 30 * SECOND;
@@ -62,6 +65,8 @@ class QueueHost : public Host {
     virtual bool is_cache_contended() const = 0;
     // This broker's disk has the whole index of the partition's objects, and returns it.
     virtual bool can_read_index(const Place& partition) const = 0;
+    // Some share worker has sent this answer for the message, or the topic's share workers are not part of the workload.
+    virtual bool was_sent(ShareAnswer, const Place& /*message*/) const { return true; }
     virtual void on_queue_check(QueueRule rule) = 0;
     virtual void on_queue_violation(QueueRule rule, const char* promise, const Place& place,
                                     const std::string& seen) = 0;

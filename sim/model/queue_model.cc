@@ -213,8 +213,11 @@ void QueueModel::on_request(Connection connection, std::uint64_t slot, const Req
     if (const auto* pull = std::get_if<Pull>(&request)) {
         if (!worker->pull) start_pull(*worker, slot, *pull);
     } else if (const auto* settle = std::get_if<Settle>(&request)) {
-        if (QueuePartition* partition = find_partition(worker->group, settle->partition))
-            partition->on_settle(*settle);
+        QueuePartition* partition = find_partition(worker->group, settle->partition);
+        if (partition == nullptr) return;
+        partition->on_settle(*settle);
+        sessions_[connection].pending.at(slot).is_known_delivery =
+            partition->is_known_delivery(*settle);
     } else if (const auto* heartbeat = std::get_if<Heartbeat>(&request)) {
         if (heartbeat->leaves) end_worker(*worker);
     }
@@ -258,6 +261,10 @@ void QueueModel::judge_settle(const Pending& pending, Code code) {
     const auto& request = std::get<Settle>(pending.request);
     QueuePartition* partition = find_partition(pending.worker->group, request.partition);
     if (partition == nullptr) return;
+    context_.expect(QueueRule::ACCOUNTING, code != "UNKNOWN_DELIVERY" || !pending.is_known_delivery,
+                    "an answer for the present delivery is taken, and so is a late ACK",
+                    partition->place(request.sequence), "{} gets UNKNOWN_DELIVERY",
+                    pending.worker->name);
     if (request.kind == Settle::Kind::PROGRESS) {
         if (code == OK) partition->on_progress(request);
         return;

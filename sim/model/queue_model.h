@@ -95,6 +95,7 @@ class QueueModel {
         Request request;
         std::shared_ptr<Worker> worker;
         std::optional<std::uint64_t> mark = {};  // of its ledger entry
+        bool is_known_delivery = false;
     };
     struct Session {
         std::map<std::uint64_t, Pending> pending;  // by slot

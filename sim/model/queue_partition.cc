@@ -215,6 +215,12 @@ void QueuePartition::end_delivery(std::uint64_t sequence, bool has_failed) {
     context_.expect(QueueRule::ONE_LEASE, is_released || left <= 0,
                     "a worker keeps a message until it answers, its lease runs out or it goes",
                     place(sequence), "{} loses it {} ms early", holder.name, left / MILLISECOND);
+    const bool was_running = group_.policy.sharing == Sharing::KAFKA ||
+                             (group_.policy.sharing == Sharing::NATIVE && message->is_in_handler);
+    context_.expect(QueueRule::ACCOUNTING,
+                    has_failed || !was_running || (leaving_ && leaving_->is_clean),
+                    "a job fails if its worker dies or its lease runs out while it runs",
+                    place(sequence), "it returns from {} without a failure", holder.name);
     if (has_failed) check_blame(sequence, *message);
     if (has_failed && is_newest_leader()) past_.suspects.insert(holder.name);
     set_state(sequence, *message, has_failed ? State::BLAMED : State::READY);
@@ -330,9 +336,30 @@ void QueuePartition::on_share_answer(std::uint64_t sequence, std::uint64_t holde
                          "{} does not hold it", holders_.at(holder)->name))
         return;
     message->since = context_.now();
-    if (is_renewal) return;
+    if (is_renewal) return check_sent(ShareAnswer::RENEW, sequence, "renewed");
     past_.suspects.erase(message->holder->name);
     set_state(sequence, *message, State::ANSWERED);
+}
+
+// The broker may release a record by itself, when its worker hangs.
+void QueuePartition::check_sent(ShareAnswer answer, std::uint64_t sequence, const char* effect) {
+    const QueueHost& host = context_.host();
+    context_.expect(
+        QueueRule::ACCOUNTING,
+        host.was_sent(answer, place(sequence)) ||
+            (answer == ShareAnswer::ACCEPT && host.was_sent(ShareAnswer::GAP, place(sequence))),
+        "a record gets only the answer that a share worker has sent", place(sequence), "it is {}",
+        effect);
+}
+
+bool QueuePartition::is_known_delivery(const Settle& request) const {
+    const auto found = messages_.find(request.sequence);
+    if (found == messages_.end()) return false;
+    const Message& message = found->second;
+    if (request.kind != Settle::Kind::ACK)
+        return message.state == State::LEASED && message.delivery_id == request.delivery_id;
+    return message.deliveries > 0 && message.state != State::DYING &&
+           message.state != State::SETTLING;
 }
 
 bool QueuePartition::is_being_acknowledged(std::uint64_t sequence) const {
@@ -361,6 +388,7 @@ bool QueuePartition::on_appended(const LedgerEntry& entry) {
     if (entry.type == ACK) {
         context_.expect(QueueRule::ACCOUNTING, is_requested || message->state == State::ANSWERED,
                         "only a worker acknowledges a message", where, "nobody has asked for it");
+        if (!is_requested) check_sent(ShareAnswer::ACCEPT, entry.sequence, "acknowledged");
         message->is_acknowledged = true;
         requested_.reset();
     } else {
@@ -378,7 +406,10 @@ bool QueuePartition::on_failure(const LedgerEntry& entry, Message& message) {
     using enum Settle::Kind;
     const bool is_requested = message.state != State::BLAMED && message.state != State::ANSWERED;
     Settle::Kind cause = RETRY;
-    if (message.state == State::ANSWERED && entry.failures == message.failures) cause = REJECT;
+    if (message.state == State::ANSWERED && entry.failures == message.failures) {
+        cause = REJECT;
+        check_sent(ShareAnswer::REJECT, entry.sequence, "rejected");
+    }
     if (is_requested) {
         const bool is_current = message.holder != nullptr && requested_ &&
                                 requested_->sequence == entry.sequence &&

@@ -59,6 +59,8 @@ class QueuePartition {
     }
     void on_progress(const Settle& request);
     void on_share_answer(std::uint64_t sequence, std::uint64_t holder, bool is_renewal);
+    // The request must not get UNKNOWN_DELIVERY.
+    bool is_known_delivery(const Settle& request) const;
     bool is_being_acknowledged(std::uint64_t sequence) const;
     // True if the last request has caused it.
     bool on_appended(const LedgerEntry& entry);
@@ -131,6 +133,7 @@ class QueuePartition {
     void check_due(std::uint64_t sequence, const Message& message);
     Time lease_start(const Message& message) const;
     void end_delivery(std::uint64_t sequence, bool has_failed);
+    void check_sent(ShareAnswer answer, std::uint64_t sequence, const char* effect);
     void check_blame(std::uint64_t sequence, const Message& message);
     bool on_failure(const LedgerEntry& entry, Message& message);
     void check_failure(const LedgerEntry& entry, const Message& message, Settle::Kind cause);

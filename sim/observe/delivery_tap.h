@@ -79,6 +79,10 @@ class DeliveryTap final : public DeliveryObserver, private model::QueueHost {
                            bool is_renewal) override;
     std::uint64_t wall_unix_ms() const override { return node_.clock().wall_unix_ms(); }
     std::optional<std::uint64_t> due_time(const model::Place& message) const override;
+    bool was_sent(model::ShareAnswer answer, const model::Place& message) const override {
+        return shared_.queues.was_sent(answer, partition_key_of(message.topic, message.partition),
+                                       message.sequence);
+    }
     bool has_uncommitted_message(const model::Place& first, std::uint64_t count) const override;
     bool is_store_late(const model::Place& partition) const override;
     bool is_cache_contended() const override;

@@ -1,5 +1,6 @@
 #include "sim/observe/durable_ledger.h"
 
+#include <cstdlib>
 #include <optional>
 #include <vector>
 
@@ -16,9 +17,10 @@ constexpr const char* LEDGER_DIRECTORY = "topics/65535";
 struct EntryRun {
     model::LedgerEntry first;
     std::uint64_t count = 1;
+    ByteSpan cursor = {};  // a CURSOR has no entries
 };
 
-// Skips DELIVER and CURSOR. A SKIP is one entry, at its first sequence.
+// Skips DELIVER. A SKIP is one entry, at its first sequence.
 // Nothing if the value is no ledger record: a misdirected write can put another log's records into the ledger's files.
 std::optional<std::vector<EntryRun>> parse_ledger_record(ByteSpan value) {
     using enum model::LedgerEntry::Type;
@@ -35,7 +37,7 @@ std::optional<std::vector<EntryRun>> parse_ledger_record(ByteSpan value) {
         entry.group = reader.u16();
         entry.partition = reader.u16();
         if (type == CURSOR) {
-            (void)reader.bytes(reader.u32());
+            runs.push_back({entry, 0, reader.bytes(reader.u32())});
             continue;
         }
         entry.type = static_cast<model::LedgerEntry::Type>(type);
@@ -116,10 +118,28 @@ bool DurableLedger::holds(std::size_t broker, const Key& key, Read read) {
     return earlier.entries.contains(key);
 }
 
-void DurableLedger::Disk::add(std::uint32_t leader_epoch, ByteSpan record) {
+// Corruption may have put one log's records into the files of another.
+std::optional<Seen> DurableLedger::take_wrong_cursor() {
+    for (std::size_t broker = 0; broker < disks_.size(); ++broker) {
+        std::optional<Seen> wrong = disks_[broker].cursors.take_finding();
+        if (wrong && !world_.corruptions.has_file(broker)) return wrong;
+    }
+    return std::nullopt;
+}
+
+void DurableLedger::Disk::add(std::uint32_t leader_epoch, ByteSpan record,
+                              std::optional<CursorAudit::Position> position) {
     const std::optional<std::vector<EntryRun>> runs = parse_ledger_record(record);
     if (!runs) return;
-    for (auto [entry, count] : *runs) {
+    for (auto [entry, count, cursor] : *runs) {
+        if (position) {
+            ++position->event;
+            if (cursor.empty()) {
+                cursors.on_entries(*position, entry, count);
+            } else {
+                cursors.on_cursor(*position, entry.group, entry.partition, cursor);
+            }
+        }
         for (; count > 0; --count, ++entry.sequence)
             entries.emplace(leader_epoch, entry);
     }
@@ -140,8 +160,10 @@ void DurableLedger::Disk::read_on(const Image& image) {
         if (log.topic_id == LEDGER_TOPIC) names.push_back(std::to_string(log.partition.value));
     }
     for (const std::string& name : names) {
-        const auto on_value = [this](const SeenRecord& record, ByteSpan value) {
-            add(record.leader_epoch, value);
+        const std::uint64_t generation = std::strtoull(name.c_str(), nullptr, 10);
+        const auto on_value = [this, generation](const SeenRecord& record, ByteSpan value) {
+            add(record.leader_epoch, value,
+                CursorAudit::Position{record.leader_epoch, generation, record.sequence});
         };
         const std::string directory = LEDGER_DIRECTORY + ("/" + name);
         (void)logs.try_emplace(name, directory, on_value).first->second.advance(image);

@@ -371,7 +371,8 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
             request.bytes_max,
             request.isolation_level == kafka_wire::READ_COMMITTED,
             now_(),
-            pending.conn};
+            pending.conn,
+            request.rack};
 }
 
 kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
@@ -433,13 +434,25 @@ void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire:
 
 bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
                            const kafka_wire::Fetch::Response& response) {
+    const bool names_any_epoch = std::ranges::any_of(
+        sent.offsets, [](const auto& each) { return each.second.leader_epoch >= 0; });
     for (const auto& topic : response.topics) {
         for (const kafka_wire::Fetch::Fetched& result : topic.partitions) {
             const auto asked = sent.offsets.find({topic.name, result.index});
             const std::optional<PartitionKey> log = log_of(topic.name, result.index);
             if (asked == sent.offsets.end() || !log) continue;
-            const KafkaFetchAnswer answer{sent.conn, responder_,   *log,  asked->second.offset,
-                                          result,    sent.sent_at, now_()};
+            const KafkaFetchAnswer answer{.conn = sent.conn,
+                                          .responder = responder_,
+                                          .log = *log,
+                                          .asked_offset = asked->second.offset,
+                                          .result = result,
+                                          .sent_at = sent.sent_at,
+                                          .answered_at = now_(),
+                                          .version = sent.version,
+                                          .client_rack = sent.rack,
+                                          .leader_epoch = asked->second.leader_epoch,
+                                          .last_fetched_epoch = asked->second.last_fetched_epoch,
+                                          .names_any_epoch = names_any_epoch};
             tell_kafka([&](KafkaChecker& checker) { checker.on_fetch_answered(ticks, answer); });
             if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
                 tell_kafka([&](KafkaChecker& checker) {

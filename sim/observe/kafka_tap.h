@@ -55,6 +55,7 @@ class KafkaTap {
         bool reads_committed = false;
         MonoTime sent_at;
         ConnId conn = 0;
+        std::string rack = {};
     };
     struct SentBatch {
         std::string topic;

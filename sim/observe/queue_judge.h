@@ -16,6 +16,8 @@ class QueueJudge {
     virtual bool is_replay(PartitionKey log, std::uint64_t sequence) = 0;
     // Nothing for a message whose due time the workload has not named.
     virtual std::optional<std::uint64_t> due_time(PartitionKey log, std::uint64_t sequence) = 0;
+    // As QueueHost::was_sent.
+    virtual bool was_sent(model::ShareAnswer answer, PartitionKey log, std::uint64_t sequence) = 0;
 };
 
 }  // namespace mortar::sim

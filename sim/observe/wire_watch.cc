@@ -50,8 +50,13 @@ void WireWatch::on_send(const SendInfo& send, ByteSpan bytes) {
 }
 
 void WireWatch::on_receive(const SendInfo& receive, std::size_t bytes) {
-    if (is_of_kafka_port(receive) && broker_of(*receive.node) != nullptr)
+    const BrokerNode* const reader = broker_of(*receive.node);
+    if (reader == nullptr) return;
+    if (is_of_peer_port(receive)) {
+        peer_tap_.on_read(receive.conn_id, reader->index(), bytes, world_.now());
+    } else if (is_of_kafka_port(receive)) {
         kafka_tap_.on_broker_read(receive.conn_id, bytes);
+    }
 }
 
 BrokerNode* WireWatch::broker_of(const SimNode& node) const {
@@ -77,6 +82,16 @@ void WireWatch::on_peer_frame(const PeerFrameSent& frame) {
     // A leader sends one in the instant in which it begins its term.
     if (frame.op == peer::Op::HEARTBEAT) events_.view_replicas();
     if (events_.on_peer_frame) events_.on_peer_frame(frame);
+}
+
+void WireWatch::on_append(const PeerFrameSent& frame, const AppendHead& head) {
+    for (auto& checker : checkers_)
+        checker->on_append(frame, head);
+}
+
+void WireWatch::on_peer_frame_read(const PeerFrameSent& frame) {
+    for (auto& checker : checkers_)
+        checker->on_peer_frame_read(frame);
 }
 
 // A broker that lags may still know an earlier topic of that name.

@@ -38,6 +38,8 @@ class WireWatch {
     BrokerNode* broker_of(const SimNode& node) const;
     void on_peer_bytes(const BrokerNode& sender, const SendInfo& send, ByteSpan bytes);
     void on_peer_frame(const PeerFrameSent& frame);
+    void on_append(const PeerFrameSent& frame, const AppendHead& head);
+    void on_peer_frame_read(const PeerFrameSent& frame);
     std::optional<TopicId> find_topic(const std::string& name) const;
 
     SimWorld& world_;
@@ -48,7 +50,9 @@ class WireWatch {
     Tap tap_{checkers_};
     KafkaTap kafka_tap_{checkers_, [this](const std::string& name) { return find_topic(name); },
                         [this] { return world_.now(); }};
-    PeerTap peer_tap_{[this](const PeerFrameSent& frame) { on_peer_frame(frame); }};
+    PeerTap peer_tap_{std::bind_front(&WireWatch::on_peer_frame, this),
+                      std::bind_front(&WireWatch::on_append, this),
+                      std::bind_front(&WireWatch::on_peer_frame_read, this)};
     std::set<ConnId> open_connections_;
 };
 

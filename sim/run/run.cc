@@ -92,6 +92,7 @@ class Run {
         add_disk_checker(make_block_checker(state_.params, state_.violations));
         add_disk_checker(make_order_checker(state_.view, state_.violations));
         add_disk_checker(make_switch_checker(state_.view, state_.durable_logs, state_.violations));
+        add_disk_checker(make_snapshot_checker(state_.violations));
         if (!state_.is_cluster()) return;
         add_disk_checker(make_mark_checker(state_.violations));
         add_disk_checker(make_corruption_checker(state_.violations));

@@ -74,6 +74,11 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     auto removal = std::make_unique<RemovalChecker>(brokers, view, params, violations);
     removals = removal.get();
     checkers.push_back(std::move(removal));
+    checkers.push_back(make_window_checker(view, history, violations));
+    if (changes_members()) {
+        checkers.push_back(make_step_checker(
+            view, milliseconds(static_cast<std::int64_t>(params["member_step_ms"])), violations));
+    }
     queues = std::make_shared<QueueCheckers>(checkers, history, violations);
     if (params["tiering"] != 0) {
         tier = std::make_shared<TierCheckers>(brokers, params, view, history, durable_logs,
@@ -97,10 +102,8 @@ RunState::RunState(const RunOptions& run_options, StackPool& stack_pool, const O
     checkers.push_back(make_kafka_member_checker(view, violations));
     checkers.push_back(make_fencing_cause_checker(view, violations));
     if (fetch_source(params) == FetchFrom::LEADER) return;
-    checkers.push_back(make_follower_read_checker(
-        view, [this] { return world.now(); }, violations));
-    checkers.push_back(make_redirection_checker(
-        view, [this] { return world.now(); }, violations));
+    add_follower_checkers(checkers, {view, world, history, durable_logs, fetch_source(params)},
+                          violations);
 }
 
 std::optional<BrokerTerm> RunState::calm_term() const {

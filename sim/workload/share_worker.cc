@@ -100,6 +100,7 @@ class ShareWorker final : public KafkaEpisode {
         Session request{JobQueue::SHARE_GROUP, member_id_, session_epoch_++};
         std::map<std::int32_t, std::vector<Session::Acknowledgement>> ranges;
         for (const auto& [place, type] : sent) {
+            queue_->checkers.on_share_answer(queue_->topic_id, place.first, place.second, type);
             std::vector<Session::Acknowledgement>& of_partition = ranges[place.first];
             if (of_partition.empty() || of_partition.back().last_offset + 1 != place.second)
                 of_partition.push_back({place.second});

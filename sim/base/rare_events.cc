@@ -592,6 +592,7 @@ const std::vector<RareEvent>& rare_events() {
         // Changes of the members.
         {NONE, "availability: new clients know only removed brokers",
          "those must refer them to the members"},
+        {THREE, "run: a leader is elected among five voters", "it follows an earlier leader"},
         {THREE, "members: a step begins", "a moment for an ambush"},
         {THREE, "members: a fault strikes a step", "only some brokers may have saved it"},
         {THREE, "members: a change is refused", "it would break a rule, or lose the majority"},
@@ -623,7 +624,7 @@ const std::vector<RareEvent>& rare_events() {
         {NONE, "cold: a request fails", "it is repeated after a pause"},
         {NONE, "cold: the local start overtakes a read", "it goes on in the store"},
         {NONE, "cold: a fetch passes over a partition", "its block has not arrived"},
-        {NONE, "object storage: an object is uploaded", "the store has confirmed it"},
+        {THREE, "object storage: an object is uploaded", "the store has confirmed it", OFTEN},
         {NONE, "object storage: an upload is repeated", "its PUT has failed"},
         {NONE, "object storage: the local start moves", "the disks may shrink"},
         {NONE, "object storage: an expired object is deleted", "after the deletion delay"},
@@ -702,6 +703,10 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "queue: a shared group becomes exclusive", "its ownership epochs must go on rising",
          OFTEN},
         {BOTH, "queue: a poison job is tried on a calm cluster", "no other job may die", OFTEN},
+        {BOTH, "queue: a NACK with a delay gets its OK", "its job must wait that long", OFTEN},
+        {BOTH, "queue: a share worker acquires a record", "the queue model judges its lock", OFTEN},
+        {BOTH, "queue: a share group writes a dead letter", "each dead record must have one",
+         OFTEN},
         {BOTH, "queue: a share worker gets a record again", "its earlier lease has ended"},
         {BOTH, "queue: a share worker's acknowledgement comes too late", "it is refused"},
 
@@ -722,6 +727,41 @@ const std::vector<RareEvent>& rare_events() {
          "both have survived a dead letter", OFTEN},
     };
     static const std::vector<RareEvent> EVENTS(std::begin(TABLE), std::end(TABLE));
+    return EVENTS;
+}
+
+// Each is in at least one default seed of twelve, so that 200 seeds do not miss the required five by chance.
+std::span<const std::string_view> events_under_faults() {
+    static constexpr std::string_view EVENTS[] = {
+        "members: a step begins",
+        "members: a change is done",
+        "kafka: a fetch returns records",
+        "fetch: the leader sends a client to a follower",
+        "fetch: a follower waits for committed records",
+        "fetch: a follower sends a client back",
+        "follower fetch: a follower returns records",
+        "follower fetch: a follower sends a client back",
+        "follower fetch: a client loses its follower",
+        "follower fetch: a revoked client asks a follower that is cut off",
+        "compaction: readers are switched",
+        "compaction: an interrupted pass is continued",
+        "transaction: it commits",
+        "transaction: it commits under a later leader",
+        "import: a promotion is proposed",
+        "publish: a request waits for its turn",
+        "publish: the wait for a turn times out",
+        "overload: a batch is stored after a long wait",
+        "kafka: a member uses the new group protocol",
+        "kafka: an incremental fetch is answered",
+        "objects: one is taken into use",
+        "retries: a replay reaches the group that failed",
+        "retries: a job leaves a worker that hangs",
+        "run: a leader is elected among five voters",
+        "queue: a NACK with a delay gets its OK",
+        "queue: a share worker acquires a record",
+        "queue: a share group writes a dead letter",
+        "object storage: an object is uploaded",
+    };
     return EVENTS;
 }
 

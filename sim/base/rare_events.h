@@ -2,8 +2,8 @@
 // Source:   design 6 (rare events).
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,30 +29,7 @@ struct RareEvent {
 
 // Scripted tests reach these too, but a default sweep must also reach each while the random faults last, in the main cluster.
 // A report counts that under a second name.
-inline constexpr auto EVENTS_UNDER_FAULTS = std::to_array<std::string_view>(
-    {"members: a step begins",
-     "members: a change is done",
-     "kafka: a fetch returns records",
-     "fetch: the leader sends a client to a follower",
-     "fetch: a follower waits for committed records",
-     "fetch: a follower sends a client back",
-     "follower fetch: a follower returns records",
-     "follower fetch: a follower sends a client back",
-     "follower fetch: a client loses its follower",
-     "follower fetch: a revoked client asks a follower that is cut off",
-     "compaction: readers are switched",
-     "compaction: an interrupted pass is continued",
-     "transaction: it commits",
-     "transaction: it commits under a later leader",
-     "import: a promotion is proposed",
-     "publish: a request waits for its turn",
-     "publish: the wait for a turn times out",
-     "overload: a batch is stored after a long wait",
-     "kafka: a member uses the new group protocol",
-     "kafka: an incremental fetch is answered",
-     "objects: one is taken into use",
-     "retries: a replay reaches the group that failed",
-     "retries: a job leaves a worker that hangs"});
+std::span<const std::string_view> events_under_faults();
 inline std::string name_under_faults(std::string_view event) {
     return std::string(event) + " (under random faults)";
 }

@@ -71,7 +71,9 @@ void ClusterCopy::tick() {
         if (broker->node().store()->is_astray()) informed_at_.erase(broker->name());
     }
     SimWorld& world = site_->cluster().world();
+    is_running_ = true;
     world.run_until(std::max(world.now(), MonoTime{} + (state_.world.now() - MonoTime{}) - lead_));
+    is_running_ = false;
     judge_deletions(*site_);
     if (rng_.one_in(100)) disturb(*site_);
 }

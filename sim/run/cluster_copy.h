@@ -24,6 +24,9 @@ class ClusterCopy {
     ClusterCopy(const ClusterCopy&) = delete;
     ClusterCopy& operator=(const ClusterCopy&) = delete;
 
+    // Whether the code that runs at this moment is the copy's.
+    bool is_running() const { return is_running_; }
+
   private:
     struct Deletion {
         std::string broker;
@@ -49,6 +52,7 @@ class ClusterCopy {
     // Since when each broker of the run must know of the copy.
     std::map<std::string, MonoTime> informed_at_;
     std::vector<Deletion> unjudged_;
+    bool is_running_ = false;
     std::optional<Site> site_;
 };
 

@@ -75,6 +75,8 @@ void LeaderWatch::take_office(BrokerNode& broker, LeaderEpoch leader_epoch) {
     ++state_.report.leader_terms;
     if (state_.is_cluster()) {
         MORTAR_SOMETIMES(is_followed_, ELECTED_AGAIN);
+        MORTAR_SOMETIMES(state_.view.voters_in(leader_epoch).count() == 5 && is_followed_,
+                         "run: a leader is elected among five voters");
         is_followed_ = true;
         state_.tell(fmt::format("{} leads in leader_epoch {}", broker.name(), leader_epoch.value));
         // What the one before had under way may be forgotten, as if it had died.

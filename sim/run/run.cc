@@ -360,8 +360,9 @@ class Run {
 
     void on_rare(const char* name) {
         ++state_.report.rare[name];
-        if (state_.world.now() < state_.faults_end &&
-            std::ranges::count(EVENTS_UNDER_FAULTS, name) > 0)
+        const bool is_of_copy = copy_ != nullptr && copy_->is_running();
+        if (state_.world.now() < state_.faults_end && !is_of_copy &&
+            std::ranges::contains(events_under_faults(), name))
             ++state_.report.rare[name_under_faults(name)];
         for (const auto& broker : state_.brokers) {
             if (broker->node().scheduler().current() != nullptr)

@@ -65,7 +65,7 @@ std::string list_details(const SweepResult& result) {
                             judged == tally.checks().end() ? 0 : judged->second, checker.invariant);
     }
     text += "\nevents under random faults, by the seeds that showed them\n";
-    for (const std::string_view event : EVENTS_UNDER_FAULTS) {
+    for (const std::string_view event : events_under_faults()) {
         const auto seen = tally.rare().find(name_under_faults(event));
         text += fmt::format("  {:>7}   {}\n", seen == tally.rare().end() ? 0 : seen->second, event);
     }

@@ -25,8 +25,8 @@ constexpr double SWARM_WEAK_PERCENT_MAX = 10;
 constexpr std::size_t JUDGED_SEEDS_MIN = 50;
 constexpr int CHECKERS[] = {1, 2, 3, 4, 5, 6, 8, 10, 11, 12, 13, 14, 15, 16, 19, 20, 26, 27, 28};
 constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
-// The rarest of EVENTS_UNDER_FAULTS is in about one seed of twelve, so 200 seeds do not fall below this by chance.
-constexpr double UNDER_FAULTS_PERCENT_MIN = 2;
+// Five seeds of 200.
+constexpr double UNDER_FAULTS_PERCENT_MIN = 2.5;
 // A single broker gives these nothing to judge.
 constexpr int NEVER_ON_ONE_NODE[] = {7,  9,  21, 22, 25, 40,  43,  60,  61, 62,
                                      63, 76, 77, 79, 85, 130, 160, 161, 162};
@@ -55,6 +55,7 @@ bool draws_member_changes(const RunOptions& run) {
            !run.pins.contains("spare_nodes");
 }
 bool is_out_of_reach(const RunOptions& run, std::string_view event) {
+    if (event.ends_with("five voters")) return !draws_member_changes(run) && !has_five_nodes(run);
     return event.starts_with("members: ") && !draws_member_changes(run);
 }
 
@@ -217,7 +218,7 @@ std::vector<std::string> Tally::too_gentle() const {
         if (event.is_frequent && !has_five_nodes(run_) && !rare_.contains(event.name))
             reasons.push_back(fmt::format("never seen: {}", event.name));
     }
-    for (const std::string_view event : EVENTS_UNDER_FAULTS) {
+    for (const std::string_view event : events_under_faults()) {
         const auto seen = rare_.find(name_under_faults(event));
         const double share = seen == rare_.end() ? 0 : percent(seen->second);
         if (share < UNDER_FAULTS_PERCENT_MIN && !is_out_of_reach(run_, event))

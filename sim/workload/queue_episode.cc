@@ -30,6 +30,7 @@ class QueueEpisode final : public Episode {
         fibers_.spawn("app.queue.library", [this](Fiber& consuming) { note(consume(consuming)); });
         do {
             MORTAR_TRY(publish_some(fiber));
+            MORTAR_SOMETIMES(has_share_letter(), "queue: a share group writes a dead letter");
         } while (faults_on());
         MORTAR_TRY(producer_->flush(fiber));
         MORTAR_TRY(await(fiber, "its other clients do not finish",
@@ -292,6 +293,19 @@ class QueueEpisode final : public Episode {
             if (view.is_leader && view.lease_until > view.now) return broker->broker();
         }
         return nullptr;
+    }
+
+    // A record counts as dead only once its letter is committed.
+    bool has_share_letter() const {
+        Broker* broker = leader();
+        if (broker == nullptr || broker->delivery() == nullptr || !broker->delivery()->is_loaded())
+            return false;
+        for (const ConsumerGroup* queue : broker->catalog().share_queues(JobQueue::SHARE_GROUP)) {
+            for (const auto& partition : broker->delivery()->group_state(queue->group_id)) {
+                if (partition.dead > 0) return true;
+            }
+        }
+        return false;
     }
 
     bool is_drained() {

@@ -233,7 +233,9 @@ void QueueWorker::give_back(const Delivery& delivery) {
         nack.delay_ms = rng_.below(rng_.one_in(2) ? 9'000 : 500);
     // Also in the NACKs and groups in which the broker must ignore the flag.
     if (rng_.one_in(2)) nack.flags = wire::NACK_FLAG_RELEASE;
-    send(wire::Op::NACK, nack);
+    send(wire::Op::NACK, nack, [has_delay = nack.delay_ms.has_value()] {
+        MORTAR_SOMETIMES(has_delay, "queue: a NACK with a delay gets its OK");
+    });
     if (rng_.one_in(10)) acknowledge(delivery);
     pull();
 }

@@ -215,6 +215,7 @@ class ShareWorker final : public KafkaEpisode {
         const ReadIsolation isolation =
             queue_->reads_committed ? ReadIsolation::COMMITTED : ReadIsolation::UNCOMMITTED;
         for (const kafka_wire::ShareFetch::Acquired& range : fetched.acquired) {
+            MORTAR_SOMETIMES(true, "queue: a share worker acquires a record");
             MORTAR_SOMETIMES(range.delivery_count > 1, "queue: a share worker gets a record again");
             for (std::int64_t offset = range.first_offset; offset <= range.last_offset; ++offset) {
                 const Sequence sequence(static_cast<std::uint64_t>(offset) + 1);

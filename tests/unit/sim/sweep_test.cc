@@ -163,10 +163,10 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
         reports_[1].checks[checker.number] = 1;
     for (const RareEvent& event : rare_events())
         reports_[1].rare[event.name] = 1;
-    // Each of these must be in 2 % of the seeds.
-    for (std::size_t i = 0; i < 8; ++i) {
+    // Each of these must be in 2.5 % of the seeds.
+    for (std::size_t i = 0; i < 10; ++i) {
         EXPECT_EQ(judge(), EXIT_VACUOUS);
-        for (const std::string_view event : EVENTS_UNDER_FAULTS)
+        for (const std::string_view event : events_under_faults())
             reports_[i].rare[name_under_faults(event)] = 1;
     }
     EXPECT_EQ(judge(), EXIT_CLEAN);

@@ -620,7 +620,7 @@ const std::vector<RareEvent>& rare_events() {
         // Object storage.
         {NONE, "cold: a block is cut down for another reader", "the cache is full"},
         {NONE, "cold: a response is missing or corrupt", "the block is fetched again"},
-        {NONE, "cold: a message waits for the store, and later ones pass it", "it has no order"},
+        {THREE, "cold: a message waits for the store, and later ones pass it", "it has no order"},
         {NONE, "cold: a request fails", "it is repeated after a pause"},
         {NONE, "cold: the local start overtakes a read", "it goes on in the store"},
         {NONE, "cold: a fetch passes over a partition", "its block has not arrived"},
@@ -663,6 +663,7 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "objects: a backup includes one", "it restores without the store"},
         {BOTH, "copy: a clone shares the store", "it starts during the faults"},
         {BOTH, "copy: a restored cluster shares the store", "it starts during the faults"},
+        {BOTH, "copy: the original reads what its copy needs", "it must keep those objects"},
         {BOTH, "copy: the original deletes an object beside it", "the copy must not need it"},
         {BOTH, "copy: a clone deletes an object that has expired", "neither cluster needs it"},
         {BOTH, "retries: a replay reaches the group that failed", "the other group skips it",
@@ -761,6 +762,11 @@ std::span<const std::string_view> events_under_faults() {
         "queue: a share worker acquires a record",
         "queue: a share group writes a dead letter",
         "object storage: an object is uploaded",
+        "objects: an expired one is deleted",
+        "objects: a fetch from the store lists aborted transactions",
+        "cold: a message waits for the store, and later ones pass it",
+        "copy: a restored cluster shares the store",
+        "copy: the original reads what its copy needs",
     };
     return EVENTS;
 }

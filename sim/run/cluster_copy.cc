@@ -64,7 +64,9 @@ ClusterCopy::~ClusterCopy() {
 void ClusterCopy::tick() {
     if (state_.world.now() >= state_.faults_end) return stop();
     state_.world.after(COPY_TICK, [this] { tick(); });
-    if (!site_ && !cold_partitions(state_).empty()) start();
+    const bool has_source =
+        state_.restores_copy() ? !state_.latest_archive.empty() : !cold_partitions(state_).empty();
+    if (!site_ && has_source) start();
     if (!site_) return;
     for (const auto& broker : state_.brokers) {
         // What it reads there says nothing about the shared store.
@@ -85,7 +87,7 @@ void ClusterCopy::start() {
     DrillCluster& cluster = site.cluster();
     connect_to_store(cluster.brokers(), state_.tier->bucket(),
                      milliseconds(static_cast<std::int64_t>(state_.params["store_latency_ms"])));
-    if (state_.latest_archive.empty() || rng_.one_in(3)) {
+    if (!state_.restores_copy()) {
         clone_disks(site);
     } else if (!restore_backup(site)) {
         return site_.reset();
@@ -175,8 +177,10 @@ void ClusterCopy::on_request(const StoreEvent& event) {
     }
     const std::string& broker = event.node->name();
     if (event.op == StoreEvent::Op::GET && event.stage == StoreEvent::Stage::ANSWERED &&
-        !event.error && lists_.contains(event.name))
+        !event.error && lists_.contains(event.name)) {
+        MORTAR_SOMETIMES(true, "copy: the original reads what its copy needs");
         informed_at_.try_emplace(broker, state_.world.now() + LOOK_LIFETIME);
+    }
     const auto informed = informed_at_.find(broker);
     if (event.op == StoreEvent::Op::REMOVE && event.stage == StoreEvent::Stage::SENT &&
         is_data_object(event.name) && informed != informed_at_.end() &&

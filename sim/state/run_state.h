@@ -33,6 +33,7 @@ struct RunState {
         return tier != nullptr && params["copies"] != 0 && !changes_members() &&
                options.scenario == nullptr;
     }
+    bool restores_copy() const { return has_copy() && params["copies"] == 2; }
     // Null for a client's node.
     BrokerNode* broker_of(const SimNode& node) const;
     // That of a healthy leader after the faults have ended.

@@ -52,7 +52,7 @@ class ArchiveEpisode final : public Episode {
             set_short_of_space(*state_.brokers[rng_.below(state_.brokers.size())], rng_.one_in(2));
         if (rng_.one_in(40)) return configure(fiber, Archive::TOPIC, draw_settings());
         if (rng_.one_in(25)) return create_or_delete_brief_topic(fiber);
-        if (removes_ && rng_.one_in(40)) return remove_some(fiber);
+        if (removes_ && rng_.one_in(20)) return remove_some(fiber);
         return publish(fiber, has_brief_topic_ && rng_.one_in(3) ? BRIEF_TOPIC : Archive::TOPIC);
     }
 

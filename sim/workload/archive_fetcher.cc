@@ -90,11 +90,26 @@ class ArchiveFetcher final : public KafkaEpisode {
             offsets[partition.log] = {partition.topic, position.value - 1};
         } while (rng_.one_in(2));
         const bool reads_committed = rng_.one_in(2);
+        if (reads_committed && rng_.one_in(2)) {
+            for (auto& [log, position] : offsets)
+                position.second = next_aborted(log, position.second);
+        }
         do {
             const std::int64_t bytes_max = rng_.one_in(2) ? rng_.between(1, 3'000) : 1 << 20;
             MORTAR_TRY(fetch(fiber, offsets, reads_committed, bytes_max));
         } while (!offsets.empty() && !rng_.one_in(3));
         return {};
+    }
+
+    // The first offset from this one on that is in the store and aborted. Without any, the same offset.
+    std::int64_t next_aborted(PartitionKey log, std::int64_t offset) const {
+        const auto end = static_cast<std::int64_t>(state_.view.local_after(log).value);
+        for (std::int64_t next = offset; next < end; ++next) {
+            const std::optional<SeenRecord> record =
+                state_.history.find(log, static_cast<std::uint64_t>(next) + 1);
+            if (record && state_.history.outcome_of(log, *record) == SeenMarker::ABORT) return next;
+        }
+        return offset;
     }
 
     // Advances the offsets, and drops those that are out of range.

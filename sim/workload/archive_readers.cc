@@ -125,7 +125,7 @@ class ArchiveGroup final : public ArchiveClient {
 
   private:
     Result<void> work(Fiber& fiber) override {
-        is_shared_ = rng_.one_in(3);
+        is_shared_ = !rng_.one_in(3);
         // Meanwhile the group holds the visible start, but must not hold the local one.
         MORTAR_TRY(consume(fiber, milliseconds(500)));
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 8'000))));
@@ -156,7 +156,11 @@ class ArchiveGroup final : public ArchiveClient {
                              "objects: a group gets a message from the store");
             MORTAR_SOMETIMES(is_cold(*message) && is_shared_,
                              "objects: a shared group gets a message from the store");
-            if (message->attempt == 1 && rng_.one_in(20)) {
+            if (message->attempt == 1 && is_shared_ && rng_.one_in(8)) {
+                // It may be due only when it has left the disks, and the store has a fault.
+                MORTAR_TRY(
+                    consumer_->nack_with_delay(*message, milliseconds(rng_.between(0, 6'000))));
+            } else if (message->attempt == 1 && rng_.one_in(20)) {
                 consumer_->nack(
                     *message, rng_.one_in(2) ? wire::NackReason::RETRY : wire::NackReason::REJECT);
             } else {

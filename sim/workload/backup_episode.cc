@@ -23,12 +23,18 @@ class BackupEpisode final : public Episode {
         link_ = std::make_unique<client::Link>(env_, link_options());
         link_->start();
         do {
-            MORTAR_TRY(pause(fiber, after(milliseconds(rng_.between(1, 6'000)))));
+            while (is_awaited() && faults_on() && state_.tier->objects().partitions().empty())
+                MORTAR_TRY(sleep(fiber, milliseconds(200)));
+            MORTAR_TRY(
+                pause(fiber, after(milliseconds(rng_.between(1, is_awaited() ? 1'500 : 6'000)))));
             MORTAR_TRY(take_backup(fiber));
         } while (faults_on());
         link_->close(fiber);
         return {};
     }
+
+    // A copy of the cluster is to be restored from the first backup that names objects.
+    bool is_awaited() const { return state_.restores_copy() && state_.latest_archive.empty(); }
 
     // Ends early when the ledger moves to a new log, which takes only a moment.
     Result<void> pause(Fiber& fiber, MonoTime until) {
@@ -62,7 +68,7 @@ class BackupEpisode final : public Episode {
         if (state_.tier && rng_.one_in(2)) copier.include_objects();
         const backup::Contents& contents = writer.contents();
         const MonoTime may_expire_at = after(BACKUP_IDLE_MAX / 2);
-        const std::int64_t pause_ms_max = rng_.one_in(3) ? 1 : 800;
+        const std::int64_t pause_ms_max = is_awaited() || rng_.one_in(3) ? 1 : 800;
         checker_.on_backup_began();
         Result<void> copied;
         MonoTime asked_at;

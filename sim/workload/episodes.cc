@@ -27,7 +27,8 @@ Episodes::Episodes(RunState& state) {
         episodes_.push_back(make_interruption_episode(state));
     if (params["step_faults"] != 0 && state.changes_members())
         episodes_.push_back(make_step_fault_episode(state));
-    if (params["backups"] != 0) episodes_.push_back(make_backup_episode(state));
+    if (params["backups"] != 0 || state.restores_copy())
+        episodes_.push_back(make_backup_episode(state));
     if (params["idle_topics"] != 0) episodes_.push_back(make_idle_topics_episode(state));
     if (has_kafka(params))
         std::ranges::move(make_kafka_episodes(state), std::back_inserter(episodes_));

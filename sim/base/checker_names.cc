@@ -159,6 +159,7 @@ const std::vector<CheckerInfo>& checker_list() {
         {163, "read-confirmations",
          "a leader confirms a fetch only under its lease, after its commits, to a follower in "
          "sync"},
+        {220, "member-reports", "the members change only as the operator has asked"},
     };
     return CHECKERS;
 }

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "core/client/admin.h"
+#include "core/wire/codec.h"
 
 namespace mortar::sim {
 namespace {
@@ -21,6 +21,7 @@ MemberOperator::MemberOperator(RunState& state, DestroyDisk destroy_disk)
     : Episode(state, "member-operator"),
       destroy_disk_(std::move(destroy_disk)),
       checker_(add_checker<MemberChecker>(state.view)),
+      reports_(add_checker<MemberReportChecker>(state.view, state.params["nodes"])),
       link_(env_, link_options()) {}
 
 // If the faults have let no change happen, one follows them.
@@ -52,12 +53,29 @@ Result<void> MemberOperator::run(Fiber& fiber) {
 Result<MembershipReport> MemberOperator::send(Fiber& fiber, const wire::Manage& request) {
     while (true) {
         MORTAR_TRY(sleep(fiber, MEMBERS_POLL));
-        Result<wire::ManageResult> result =
-            client::manage(fiber, env_, link_, "", request, deadline_);
-        if (result.ok()) return std::move(result->members.value());
-        if (result.is(ErrorCode::OUT_OF_RANGE) || node_.clock().now() >= deadline_)
-            return result.error();
+        Result<MembershipReport> report = send_once(fiber, request);
+        if (report.ok() || report.is(ErrorCode::OUT_OF_RANGE) || node_.clock().now() >= deadline_)
+            return report;
     }
+}
+
+// client::manage would hide the attempts whose outcome is unknown.
+Result<MembershipReport> MemberOperator::send_once(Fiber& fiber, const wire::Manage& request) {
+    MORTAR_TRY(link_.wait_up(fiber, deadline_));
+    const wire::Declare declare{"", 0, wire::DECLARE_FLAG_LOOKUP | wire::DECLARE_FLAG_MANAGE,
+                                request};
+    const Result<ByteVector> response =
+        link_.request(fiber, wire::Op::DECLARE, client::encoded(declare), deadline_);
+    const bool changes = request.action == wire::ManageAction::CHANGE_MEMBERS;
+    if (!response.ok()) {
+        if (changes && error_info(response.error().code).outcome == ErrorOutcome::UNKNOWN)
+            reports_.on_outcome_unknown(request.members);
+        return response.error();
+    }
+    MembershipReport report = MORTAR_TRY(wire::decode_manage_result(*response)).members.value();
+    reports_.on_report(report);
+    if (changes) reports_.on_accepted(request.members, report.membership.version);
+    return report;
 }
 
 Result<void> MemberOperator::request(Fiber& fiber, const MembershipChange& change) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "sim/checkers/member_checker.h"
+#include "sim/checkers/member_report_checker.h"
 #include "sim/workload/episode.h"
 
 namespace mortar::sim {
@@ -19,6 +20,7 @@ class MemberOperator final : public Episode {
   private:
     Result<void> run(Fiber& fiber) override;
     Result<MembershipReport> send(Fiber& fiber, const wire::Manage& request);
+    Result<MembershipReport> send_once(Fiber& fiber, const wire::Manage& request);
     // Until the change has begun or is refused.
     Result<void> request(Fiber& fiber, const MembershipChange& change);
     Result<ClusterMembership> await_done(Fiber& fiber);
@@ -31,6 +33,7 @@ class MemberOperator final : public Episode {
 
     DestroyDisk destroy_disk_;
     MemberChecker& checker_;
+    MemberReportChecker& reports_;
     client::Link link_;
     MonoTime deadline_;
     std::uint32_t done_version_ = 0;

@@ -427,6 +427,12 @@ struct WorldView {
     const SimWorld* clone = nullptr;
     // Null if all brokers are the voters throughout.
     std::shared_ptr<VoterHistory> members = nullptr;
+    // From the operator's `cluster force-leader` until three voters or more are healthy again. Nothing was lost by it.
+    struct Forced {
+        std::size_t survivor = 0;
+        bool removes_others = false;  // by --members; otherwise they return with empty disks
+    };
+    std::optional<Forced> forced = {};
 
     BrokerSet voters_in(LeaderEpoch leader_epoch) const {
         return members ? members->voters_in(leader_epoch) : first_brokers(durable.size());

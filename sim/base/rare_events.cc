@@ -595,6 +595,12 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "run: a leader is elected among five voters", "it follows an earlier leader"},
         {THREE, "members: a step begins", "a moment for an ambush"},
         {THREE, "members: a fault strikes a step", "only some brokers may have saved it"},
+        {THREE, "members: a change starts from one node",
+         "its leader needs no vote for the first step"},
+        {THREE, "members: a forced election leaves one node", "it must have lost nothing"},
+        {THREE, "forced election: blank nodes follow the survivor", "it must have lost nothing"},
+        {NONE, "forced election: the survivor lacks records, so the others return",
+         "its disk is behind theirs"},
         {THREE, "members: a change is refused", "it would break a rule, or lose the majority"},
         {THREE, "members: a change is done", "the removed disks may be destroyed"},
         {THREE, "members: a removed broker returns with an empty disk",
@@ -767,6 +773,9 @@ std::span<const std::string_view> events_under_faults() {
         "cold: a message waits for the store, and later ones pass it",
         "copy: a restored cluster shares the store",
         "copy: the original reads what its copy needs",
+        "members: a change starts from one node",
+        "members: a forced election leaves one node",
+        "forced election: blank nodes follow the survivor",
     };
     return EVENTS;
 }

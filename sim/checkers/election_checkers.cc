@@ -196,6 +196,7 @@ class ElectionSound : public Checker {
         std::map<std::size_t, ConnId> vote_connections;
         BrokerSet probed;  // on that connection, after a majority had voted
         BrokerSet confirmed;
+        BrokerSet blank_voters;
         BrokerSet followers;
         bool has_served = false;
     };
@@ -207,7 +208,10 @@ class ElectionSound : public Checker {
             judge_once(frame.from, state->installed_epoch, leader_epoch, frame.from);
     }
     void on_promise(const PeerFrameSent& frame, const peer::PromiseGiven& promise) {
-        if (promise.is_blank) return;
+        if (promise.is_blank) {
+            elections_[{promise.leader_epoch, frame.to}].blank_voters.set(frame.from);
+            return;
+        }
         judge_once(frame.from, promise.installed_epoch, promise.leader_epoch, frame.to);
         voters_[frame.from].promise = promise;
         elections_[{promise.leader_epoch, frame.to}].vote_connections[frame.from] = frame.conn;
@@ -278,7 +282,8 @@ class ElectionSound : public Checker {
         Election& election = elections_[{install.leader_epoch, frame.from}];
         if (world_.members) count_sole_vote(election, frame.from, install.leader_epoch);
         // Blank nodes found a cluster, when nobody holds anything.
-        judge(!election.bases.empty() || (install.base.empty() && !was_confirmed_),
+        judge(!election.bases.empty() || (install.base.empty() && !was_confirmed_) ||
+                  is_won_by_force(election, frame.from),
               "a leader has the votes of a majority of brokers that are not blank", [&] {
                   return Seen{fmt::format("broker{} leads in leader_epoch {} with {} of them",
                                           frame.from + 1, install.leader_epoch.value,
@@ -287,6 +292,15 @@ class ElectionSound : public Checker {
         if (election.bases.empty()) return;
         judge_confirmed(frame.from, election, install.leader_epoch);
         if (world_.members) judge_voters(frame.from, election, install);
+    }
+    // Blank voters count only for the node on which the operator has forced an election.
+    bool is_won_by_force(const Election& election, std::size_t leader) const {
+        if (!world_.forced || world_.forced->removes_others || world_.forced->survivor != leader)
+            return false;
+        BrokerSet votes = election.blank_voters;
+        for (const auto& [voter, installed_epoch] : election.bound_voters)
+            votes.set(voter);
+        return is_majority_of(votes, world_.present_voters());
     }
     // A sole voter sends no PREPARE.
     void count_sole_vote(Election& election, std::size_t leader, LeaderEpoch leader_epoch) const {

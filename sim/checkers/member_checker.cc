@@ -106,7 +106,10 @@ void MemberChecker::judge_step(const VoterHistory::Epoch& before,
         return Seen{
             fmt::format("{} are followed by {}", list_members(before), list_members(after))};
     };
-    judge((before.voters ^ after.voters).count() <= 1, "the voters change by one at a time", seen);
+    const bool is_forced = !before.membership && world_.forced && world_.forced->removes_others &&
+                           after.members() == BrokerSet().set(world_.forced->survivor);
+    judge(is_forced || (before.voters ^ after.voters).count() <= 1,
+          "the voters change by one at a time", seen);
     judge((after.voters & ~before.voters & ~before.complete).none(),
           "a learner becomes a voter only after it has caught up", seen);
     if (before.voters != after.voters) {

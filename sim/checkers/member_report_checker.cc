@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "sim/base/broker_node.h"
 
@@ -41,6 +42,14 @@ void MemberReportChecker::on_accepted(const MembershipChange& change, std::uint3
 
 void MemberReportChecker::on_outcome_unknown(const MembershipChange& change) {
     asked_.push_back({change, std::nullopt});
+}
+
+void MemberReportChecker::on_forced(NodeId survivor) {
+    for (const auto& [node, role] : auto(members_.nodes)) {
+        if (node != survivor) members_.remove(node);
+    }
+    ++version_;
+    is_version_unknown_ = true;
 }
 
 MemberReportChecker::Members MemberReportChecker::members_of(const ClusterMembership& membership) {
@@ -110,6 +119,7 @@ void MemberReportChecker::on_report(const MembershipReport& report) {
     const std::uint32_t version = report.membership.version;
     // A deposed leader may then still believe in its lease.
     if (version < version_ && !world_.clocks_keep_margin) return;
+    if (std::exchange(is_version_unknown_, false)) version_ = std::max(version_, version);
     const Members reported = members_of(report.membership);
     std::set<Members> possible{members_};
     for (std::uint32_t from = version_; from < version && !possible.empty(); ++from)

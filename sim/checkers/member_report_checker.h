@@ -19,6 +19,8 @@ class MemberReportChecker : public Checker {
     void on_accepted(const MembershipChange& change, std::uint32_t version);
     // The request may still arrive at any time.
     void on_outcome_unknown(const MembershipChange& change);
+    // All other members were removed by force. Each repetition of that command has raised the version.
+    void on_forced(NodeId survivor);
     void on_report(const MembershipReport& report);
 
   private:
@@ -46,6 +48,7 @@ class MemberReportChecker : public Checker {
     const WorldView& world_;
     Members members_;  // as last reported
     std::uint32_t version_ = 0;
+    bool is_version_unknown_ = false;
     std::vector<Asked> asked_;
 };
 

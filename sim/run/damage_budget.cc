@@ -25,6 +25,7 @@ std::optional<std::string> obstacle_to_voting(const Image& image) {
 }  // namespace
 
 bool DamageBudget::is_used_by_another(const SimNode& node) const {
+    if (is_reserved_) return true;
     if (state_.changes_members() && state_.params["small_clusters"] != 0) return true;
     return damaged_ != nullptr && &damaged_->node() != &node;
 }

@@ -22,6 +22,8 @@ class DamageBudget {
     bool is_blank_voter(BrokerNode& broker) const;
     void on_rot(BrokerNode& broker);
     void on_disk_lost(BrokerNode& broker);
+    // While it is reserved, no fault may damage any disk.
+    void set_reserved(bool is_reserved) { is_reserved_ = is_reserved; }
     void look();
 
   private:
@@ -34,6 +36,7 @@ class DamageBudget {
     BrokerNode* damaged_ = nullptr;
     BrokerNode* last_corrupted_ = nullptr;
     std::optional<std::uint64_t> rotted_in_life_;
+    bool is_reserved_ = false;
 };
 
 }  // namespace mortar::sim

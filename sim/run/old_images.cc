@@ -58,6 +58,12 @@ void OldImages::after_wipe(BrokerNode& broker) {
     copy_.reset();
 }
 
+bool OldImages::is_rolling_back() const {
+    return (copy_ && copy_->is_due) || std::ranges::any_of(state_.brokers, [](const auto& broker) {
+               return broker->is_on_old_image;
+           });
+}
+
 void OldImages::on_folder_synced(BrokerNode& broker, std::string_view folder) {
     if (broker.is_on_old_image && folder == "replica" &&
         std::ranges::count(broker.node().disk().durable_names("replica"), "state") == 0)

@@ -19,6 +19,9 @@ class OldImages {
     void after_wipe(BrokerNode& broker);
     // The checkers would forget the corruption that a copy brings back.
     void on_rot(const BrokerNode& broker) { rotted_.insert(broker.index()); }
+    // A broker is on an old copy, or about to be. Only the stamps that its peers have kept can show that.
+    bool is_rolling_back() const;
+    void forget_copy() { copy_.reset(); }
     static void on_folder_synced(BrokerNode& broker, std::string_view folder);
 
   private:

@@ -22,6 +22,7 @@
 #include "sim/run/cluster_copy.h"
 #include "sim/run/corruption_watch.h"
 #include "sim/run/ending.h"
+#include "sim/run/forced_recovery.h"
 #include "sim/run/leader_watch.h"
 #include "sim/run/long_ids.h"
 #include "sim/run/low_disks.h"
@@ -134,8 +135,12 @@ class Run {
             operator_.emplace(state_.world, state_.params, state_.faults_end,
                               [this] { supervisor_.upgrade_all(); });
         }
+        if (ForcedRecovery::is_wanted(state_))
+            forced_.emplace(state_, faults_, budget_, old_images_,
+                            [this](SimNode& node) { on_down(node); });
         if (state_.changes_members()) {
-            member_operator_.emplace(state_, std::bind_front(&Run::destroy_disk, this));
+            member_operator_.emplace(state_, std::bind_front(&Run::destroy_disk, this),
+                                     [this] { return forced_ && forced_->is_pending(); });
             member_operator_->start(run_control().on_death);
         }
         plan_the_faults();
@@ -504,6 +509,7 @@ class Run {
     CorruptionWatch corruptions_{state_};
     std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
+    std::optional<ForcedRecovery> forced_;
     std::optional<MemberOperator> member_operator_;
     std::unique_ptr<ClusterCopy> copy_;
     bool had_respite_ = false;

@@ -17,9 +17,11 @@ NodeId take_any(std::vector<NodeId>& nodes, Rng& rng) {
 
 }  // namespace
 
-MemberOperator::MemberOperator(RunState& state, DestroyDisk destroy_disk)
+MemberOperator::MemberOperator(RunState& state, DestroyDisk destroy_disk,
+                               std::function<bool()> is_held_back)
     : Episode(state, "member-operator"),
       destroy_disk_(std::move(destroy_disk)),
+      is_held_back_(std::move(is_held_back)),
       checker_(add_checker<MemberChecker>(state.view)),
       reports_(add_checker<MemberReportChecker>(state.view, state.params["nodes"])),
       link_(env_, link_options()) {}
@@ -28,6 +30,10 @@ MemberOperator::MemberOperator(RunState& state, DestroyDisk destroy_disk)
 Result<void> MemberOperator::run(Fiber& fiber) {
     deadline_ = after(patience());
     link_.start();
+    while (is_held_back_())
+        MORTAR_TRY(sleep(fiber, MEMBERS_POLL));
+    if (const auto& forced = state_.view.forced)
+        reports_.on_forced(state_.brokers[forced->survivor]->node_id());
     ClusterMembership current = MORTAR_TRY(await_done(fiber));
     while (faults_on() || current.version == 0) {
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(200, 3'000))));
@@ -85,6 +91,8 @@ Result<void> MemberOperator::request(Fiber& fiber, const MembershipChange& chang
         MORTAR_SOMETIMES(report.is(ErrorCode::OUT_OF_RANGE), "members: a change is refused");
         if (report.is(ErrorCode::OUT_OF_RANGE)) return {};
         if (!report.ok()) return report.error();
+        MORTAR_SOMETIMES(report->membership.members.size() == 1 && !change.added.empty(),
+                         "members: a change starts from one node");
         if (change.is_part_of(report->membership)) return {};
     }
 }

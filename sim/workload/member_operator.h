@@ -14,7 +14,8 @@ class MemberOperator final : public Episode {
     // It is called for a broker that has no power.
     using DestroyDisk = std::function<void(BrokerNode&)>;
 
-    MemberOperator(RunState& state, DestroyDisk destroy_disk);
+    // Its first change waits for as long as is_held_back is true.
+    MemberOperator(RunState& state, DestroyDisk destroy_disk, std::function<bool()> is_held_back);
     ~MemberOperator() override { kill(); }
 
   private:
@@ -32,6 +33,7 @@ class MemberOperator final : public Episode {
     void cut_power(BrokerNode& broker, Duration back_after);
 
     DestroyDisk destroy_disk_;
+    std::function<bool()> is_held_back_;
     MemberChecker& checker_;
     MemberReportChecker& reports_;
     client::Link link_;

@@ -160,6 +160,9 @@ const std::vector<CheckerInfo>& checker_list() {
          "a leader confirms a fetch only under its lease, after its commits, to a follower in "
          "sync"},
         {220, "member-reports", "the members change only as the operator has asked"},
+        {221, "share-resets",
+         "a share group is reset only without members, and then starts at the offset of the reset"},
+        {222, "operator-commands", "a command has the result that the manual describes"},
     };
     return CHECKERS;
 }

@@ -714,6 +714,10 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "queue: a share worker acquires a record", "the queue model judges its lock", OFTEN},
         {BOTH, "queue: a share group writes a dead letter", "each dead record must have one",
          OFTEN},
+        {BOTH, "share reset: a group that has worked is moved", "it must forget what it has done",
+         OFTEN},
+        {BOTH, "share reset: it is refused because of a member", "that one may have crashed",
+         OFTEN},
         {BOTH, "queue: a share worker gets a record again", "its earlier lease has ended"},
         {BOTH, "queue: a share worker's acknowledgement comes too late", "it is refused"},
 
@@ -776,6 +780,7 @@ std::span<const std::string_view> events_under_faults() {
         "members: a change starts from one node",
         "members: a forced election leaves one node",
         "forced election: blank nodes follow the survivor",
+        "share reset: a group that has worked is moved",
     };
     return EVENTS;
 }

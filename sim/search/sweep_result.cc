@@ -13,6 +13,7 @@
 #include "sim/base/checker_names.h"
 #include "sim/base/load.h"
 #include "sim/base/rare_events.h"
+#include "sim/base/required_uses.h"
 
 namespace mortar::sim {
 namespace {
@@ -68,6 +69,11 @@ std::string list_details(const SweepResult& result) {
     for (const std::string_view event : events_under_faults()) {
         const auto seen = tally.rare().find(name_under_faults(event));
         text += fmt::format("  {:>7}   {}\n", seen == tally.rare().end() ? 0 : seen->second, event);
+    }
+    text += "\ngroup settings and commands, by the seeds that used them under random faults\n";
+    for (const std::string& use : required_uses()) {
+        const auto seen = tally.rare().find(use);
+        text += fmt::format("  {:>7}   {}\n", seen == tally.rare().end() ? 0 : seen->second, use);
     }
     text += "\nrare events, by the seeds that showed them (* expected)\n";
     std::vector<std::pair<std::uint64_t, const RareEvent*>> events;

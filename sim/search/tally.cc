@@ -11,6 +11,7 @@
 #include "sim/base/load.h"
 #include "sim/base/params.h"
 #include "sim/base/rare_events.h"
+#include "sim/base/required_uses.h"
 
 namespace mortar::sim {
 namespace {
@@ -224,6 +225,10 @@ std::vector<std::string> Tally::too_gentle() const {
         if (share < UNDER_FAULTS_PERCENT_MIN && !is_out_of_reach(run_, event))
             reasons.push_back(
                 fmt::format("{:.1f} % of the seeds reach '{}' under random faults", share, event));
+    }
+    for (const std::string& use : required_uses()) {
+        if (!rare_.contains(use))
+            reasons.push_back(fmt::format("no seed uses {} under random faults", use));
     }
     return reasons;
 }

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "core/service/setting_definitions.h"
+#include "sim/base/required_uses.h"
 
 namespace mortar::sim {
 namespace {
@@ -46,7 +47,40 @@ std::string draw_value(const SettingDefinition& setting, const Params& params, R
                                                : choices[rng.below(choices.size())]);
 }
 
+// The values that the workload can live with.
+std::pair<std::int64_t, std::int64_t> group_range_of(const SettingDefinition& setting) {
+    if (setting.name.ends_with("heartbeat.interval.ms")) return {setting.min, 1'000};
+    if (setting.name.ends_with("session.timeout.ms")) return {2'000, 6'000};
+    if (setting.name == "processing.max.ms") return {600'000, setting.max};
+    if (setting.name == "share.delivery.count.limit") return {4, 10};
+    if (setting.name == "max.held") return {setting.min, 16};
+    return {setting.min, std::min(setting.max, setting.min + 2'000)};
+}
+
+std::string draw_group_value(const SettingDefinition& setting, Rng& rng) {
+    using Type = SettingDefinition::Type;
+    if (setting.type == Type::INT) {
+        const auto [min, max] = group_range_of(setting);
+        return std::to_string(rng.between(min, max));
+    }
+    if (setting.type == Type::BOOLEAN) return rng.one_in(2) ? "true" : "false";
+    const std::vector<std::string_view> choices = split_setting_list(setting.choices);
+    return std::string(setting.choices.empty() ? setting.default_value.value_or("")
+                                               : choices[rng.below(choices.size())]);
+}
+
 }  // namespace
+
+TopicSettings draw_group_settings(GroupKind kind, Rng& rng) {
+    TopicSettings settings;
+    for (const SettingDefinition* setting : group_setting_definitions(kind)) {
+        const bool is_callers =
+            setting->name == "mode" || setting->name == "errors.deadletterqueue.topic.name";
+        if (!is_callers && rng.one_in(2))
+            settings[std::string(setting->name)] = draw_group_value(*setting, rng);
+    }
+    return settings;
+}
 
 std::vector<kafka_wire::Setting> draw_topic_settings(const Params& params, Rng& rng) {
     std::vector<kafka_wire::Setting> settings;

@@ -80,6 +80,10 @@ Result<void> Episode::sleep(Fiber& fiber, Duration duration) {
     return node_.scheduler().sleep_until(fiber, after(duration));
 }
 
+void Episode::note_use(const std::string& name) {
+    if (faults_on()) ++state_.report.rare[name];
+}
+
 std::string Episode::next_value() {
     return fmt::format("{}:{}", node_.name(), ++value_count_);
 }

@@ -45,6 +45,8 @@ class Episode {
     Duration patience() const;
     MonoTime after(Duration duration) const { return node_.clock().now() + duration; }
     Result<void> sleep(Fiber& fiber, Duration duration);
+    // Counts one of required_uses(), unless the faults have ended.
+    void note_use(const std::string& name);
     // Unique in the run.
     std::string next_value();
 

@@ -38,6 +38,10 @@ Episodes::Episodes(RunState& state) {
         episodes_.push_back(make_follower_episode(state));
     if (params["tiering"] != 0)
         std::ranges::move(make_archive_episodes(state), std::back_inserter(episodes_));
+    if (params["commands"] != 0 && (state.has_faults() || state.options.pins.contains("commands")))
+        episodes_.push_back(make_command_episode(state));
+    if (has_share_workers(params) && params["share_resets"] != 0)
+        episodes_.push_back(make_share_reset_episode(state));
     if (params["queues"] == 0) return;
     std::ranges::move(make_queue_episodes(state), std::back_inserter(episodes_));
     groups_ = native_queue_groups();

@@ -7,7 +7,9 @@
 #include "core/client/producer.h"
 #include "core/client/queries.h"
 #include "core/wire/due_time.h"
+#include "sim/base/required_uses.h"
 #include "sim/observe/group_views.h"
+#include "sim/workload/drawn_settings.h"
 #include "sim/workload/queue_worker.h"
 
 namespace mortar::sim {
@@ -108,19 +110,24 @@ class QueueEpisode final : public Episode {
         const std::string lease_ms = std::to_string(queue_->lease.to_ms());
         MORTAR_TRY(configure(fiber, JobQueue::SHARED_GROUP,
                              {{"mode", "shared"}, {"lease.ms", lease_ms}, {"max.attempts", "3"}}));
-        MORTAR_TRY(configure(fiber, JobQueue::SWITCHING_GROUP,
-                             {{"lease.ms", lease_ms}, {"max.attempts", "4"}}));
+        TopicSettings of_switching{{"lease.ms", lease_ms}, {"max.attempts", "4"}};
+        of_switching.merge(draw_group_settings(GroupKind::NATIVE, rng_));
+        MORTAR_TRY(configure(fiber, JobQueue::SWITCHING_GROUP, std::move(of_switching)));
         if (!has_share_workers(state_.params)) return {};
         if (has_route()) MORTAR_TRY(name_route(fiber));
         queue_->reads_committed = rng_.one_in(2);
-        return configure(fiber, JobQueue::SHARE_GROUP,
-                         {{"share.auto.offset.reset", "earliest"},
-                          {"share.isolation.level",
-                           queue_->reads_committed ? "read_committed" : "read_uncommitted"},
-                          {"share.record.lock.duration.ms", lease_ms},
-                          {"share.delivery.count.limit", "5"},
-                          {"share.session.timeout.ms", "6000"},
-                          {"share.heartbeat.interval.ms", "1000"}});
+        TopicSettings of_share{{"share.auto.offset.reset", "earliest"},
+                               {"share.isolation.level",
+                                queue_->reads_committed ? "read_committed" : "read_uncommitted"},
+                               {"share.record.lock.duration.ms", lease_ms},
+                               {"share.delivery.count.limit", "5"},
+                               {"share.session.timeout.ms", "6000"},
+                               {"share.heartbeat.interval.ms", "1000"}};
+        of_share.merge(draw_group_settings(GroupKind::KAFKA, rng_));
+        // Its workers renew their locks, and the queue model has no limit on their number.
+        of_share.erase("share.renew.acknowledge.enable");
+        of_share.erase("share.partition.max.record.locks");
+        return configure(fiber, JobQueue::SHARE_GROUP, std::move(of_share));
     }
 
     // A job that compaction has taken gets only Kafka's letter.
@@ -156,6 +163,8 @@ class QueueEpisode final : public Episode {
                                          .topic_id = is_native ? topic_id_ : TopicId(),
                                          .settings = std::move(settings)};
         MORTAR_TRY(client::ask_directory(fiber, context(), request));
+        for (const auto& [name, value] : request.settings)
+            note_use(name_of_use(request.kind, name));
         return {};
     }
 

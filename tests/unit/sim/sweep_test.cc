@@ -9,6 +9,7 @@
 
 #include "sim/base/checker_names.h"
 #include "sim/base/rare_events.h"
+#include "sim/base/required_uses.h"
 
 namespace mortar::sim::sweep_test {
 namespace {
@@ -163,6 +164,8 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
         reports_[1].checks[checker.number] = 1;
     for (const RareEvent& event : rare_events())
         reports_[1].rare[event.name] = 1;
+    for (const std::string& use : required_uses())
+        reports_[1].rare[use] = 1;
     // Each of these must be in 2.5 % of the seeds.
     for (std::size_t i = 0; i < 10; ++i) {
         EXPECT_EQ(judge(), EXIT_VACUOUS);
@@ -170,6 +173,9 @@ TEST_F(SweepRules, ask_of_several_brokers_what_only_they_can_show_and_hardly_a_v
             reports_[i].rare[name_under_faults(event)] = 1;
     }
     EXPECT_EQ(judge(), EXIT_CLEAN);
+    reports_[1].rare.erase(required_uses().back());
+    EXPECT_EQ(judge(), EXIT_VACUOUS);
+    reports_[1].rare[required_uses().back()] = 1;
     reports_[1].rare.erase(std::ranges::find_if(rare_events(), &RareEvent::is_frequent)->name);
     EXPECT_EQ(judge(), EXIT_VACUOUS);
 }

@@ -59,6 +59,8 @@ struct FaultControl {
     std::function<bool(SimNode&)> is_blank = nullptr;
     // Another broker has lost or altered what it had synced, and is not known to be repaired.
     std::function<bool(const SimNode&)> is_another_damaged = nullptr;
+    // Although another broker has lost its disk, the voters are enough to bear the loss of this one too.
+    std::function<bool(SimNode&)> may_lose_second_disk = nullptr;
     // The node is down, and will come back with an empty disk.
     std::function<void(SimNode&)> on_disk_lost = nullptr;
     std::vector<SimNode*> brokers = {};

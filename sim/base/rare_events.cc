@@ -592,6 +592,8 @@ const std::vector<RareEvent>& rare_events() {
         // Changes of the members.
         {NONE, "availability: new clients know only removed brokers",
          "those must refer them to the members"},
+        {THREE, "nemesis: a second disk is lost among five voters", "the other three must serve"},
+        {THREE, "drill: two nodes are lost among five voters", "the other three must serve"},
         {THREE, "run: a leader is elected among five voters", "it follows an earlier leader"},
         {THREE, "members: a step begins", "a moment for an ambush"},
         {THREE, "members: a fault strikes a step", "only some brokers may have saved it"},

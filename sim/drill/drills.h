@@ -49,7 +49,7 @@ int checker_of(Drill drill);
 // A drill that an unrepaired disk rules out is replaced by LOST_NODE.
 Result<void> run_drill(Drill drill, const DrillScene& scene);
 
-// A node stays down, and the other two serve. It returns with its disk or with an empty one.
+// A node stays down, or two of five, and the others serve. Each returns with its disk or with an empty one.
 Result<void> drill_lost_node(const DrillScene& scene);
 // The preferred node is far behind when the leader restarts. A level node leads first.
 Result<void> drill_lagging_preferred(const DrillScene& scene);

@@ -24,11 +24,18 @@ Result<void> drill_lost_node(const DrillScene& scene) {
     if (cluster.rng().one_in(4)) lost = &cluster.draw_other(*lost);
     if (scene.damaged != nullptr) lost = scene.damaged;
     MORTAR_SOMETIMES(true, "drill: a node is lost");
+    // A corrupt replica uses the whole fault budget.
+    const bool bears_two =
+        present_brokers(cluster.brokers()).size() == 5 && scene.damaged == nullptr;
+    BrokerNode* second = bears_two ? &cluster.draw_other(*lost) : nullptr;
+    MORTAR_SOMETIMES(bears_two, "drill: two nodes are lost among five voters");
     cluster.kill(*lost);
+    if (second != nullptr) cluster.kill(*second);
     MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
     MORTAR_TRY(cluster.create_topic("drill"));
     MORTAR_TRY(cluster.publish("drill", 0));
     cluster.start(*lost, cluster.rng().one_in(2));
+    if (second != nullptr) cluster.start(*second, cluster.rng().one_in(2));
     MORTAR_TRY(cluster.await_healthy());
     return cluster.delete_topic("drill");
 }

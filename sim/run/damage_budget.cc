@@ -25,9 +25,20 @@ std::optional<std::string> obstacle_to_voting(const Image& image) {
 }  // namespace
 
 bool DamageBudget::is_used_by_another(const SimNode& node) const {
-    if (is_reserved_) return true;
+    if (is_reserved_ || has_second_loss_) return true;
     if (state_.changes_members() && state_.params["small_clusters"] != 0) return true;
     return damaged_ != nullptr && &damaged_->node() != &node;
+}
+
+bool DamageBudget::may_lose_second_disk(const BrokerNode& broker) const {
+    // A change may leave fewer voters before both are rebuilt.
+    const std::size_t borne_count = (state_.view.present_voters().count() - 1) / 2;
+    if (borne_count < 2 || state_.changes_members() || is_reserved_ || has_second_loss_)
+        return false;
+    if (damaged_ == nullptr || damaged_ == &broker || rotted_in_life_) return false;
+    return std::ranges::none_of(state_.brokers, [this](const auto& other) {
+        return other.get() != damaged_ && is_blank_voter(*other);
+    });
 }
 
 bool DamageBudget::is_blank_voter(BrokerNode& broker) const {
@@ -56,6 +67,8 @@ void DamageBudget::on_rot(BrokerNode& broker) {
 
 void DamageBudget::on_disk_lost(BrokerNode& broker) {
     if (broker.is_removed) return;
+    if (damaged_ != nullptr && damaged_ != &broker && !state_.changes_members())
+        has_second_loss_ = true;
     use(broker);
     rotted_in_life_.reset();
 }
@@ -73,6 +86,7 @@ void DamageBudget::look() {
         return damaged_->node().disk().durable_inode(file.path) != file.inode;
     });
     damaged_ = nullptr;
+    has_second_loss_ = false;
     rotted_in_life_.reset();
 }
 

@@ -1,5 +1,5 @@
-// DamageBudget: which broker may lose or alter what it has synced. It is one at a time. Once all brokers report healthy, and the
-// corrupt one has had the occasion to read what was corrupted, any of them may be next.
+// DamageBudget: which broker may lose or alter what it has synced. It is one at a time, except that five voters may lose two disks.
+// Once all brokers report healthy, and a corrupt one has had the occasion to read what was corrupted, any of them may be next.
 // Only the members count. Corruption of a removed broker uses none of the budget, and a cluster that may shrink below three voters has no budget.
 // It also holds the brokers to that report: while all are healthy, no disk may have a mark that would block an election.
 #pragma once
@@ -18,6 +18,8 @@ class DamageBudget {
     // Null while the budget is whole.
     BrokerNode* damaged() const { return damaged_; }
     bool is_used_by_another(const SimNode& node) const;
+    // Corruption is promised to be borne only on one broker, because it can go unnoticed.
+    bool may_lose_second_disk(const BrokerNode& broker) const;
     // A broker that is not a voter is needed for no election.
     bool is_blank_voter(BrokerNode& broker) const;
     void on_rot(BrokerNode& broker);
@@ -34,6 +36,7 @@ class DamageBudget {
 
     RunState& state_;
     BrokerNode* damaged_ = nullptr;
+    bool has_second_loss_ = false;
     BrokerNode* last_corrupted_ = nullptr;
     std::optional<std::uint64_t> rotted_in_life_;
     bool is_reserved_ = false;

@@ -233,6 +233,10 @@ class Run {
         control.is_another_damaged = [this](const SimNode& node) {
             return budget_.is_used_by_another(node);
         };
+        control.may_lose_second_disk = [this](SimNode& node) {
+            return !old_images_.is_rolling_back() &&
+                   budget_.may_lose_second_disk(*state_.broker_of(node));
+        };
         control.on_disk_lost = [this](SimNode& node) {
             budget_.on_disk_lost(*state_.broker_of(node));
         };

@@ -69,6 +69,15 @@ Params with_fixed_members(const Params& of_run, std::uint64_t node_count) {
     return {0, pins};
 }
 
+// Most drills are written for the three founders. Any cluster of three voters or more can have the others.
+Drill drill_for(Drill drawn, const RunState& state) {
+    if (drawn == Drill::NONE || state.brokers.size() == 3) return drawn;
+    if (state.view.present_voters().count() < 3) return Drill::NONE;
+    const bool fits_any_size = drawn == Drill::STALLED_FOLLOWER || drawn == Drill::MISSING_LOG ||
+                               drawn == Drill::BAD_LEADER_DISK || drawn == Drill::RETENTION_HOLDS;
+    return fits_any_size ? drawn : Drill::LOST_NODE;
+}
+
 // The code of an unmet expectation is always TIMED_OUT, which would mislead.
 std::string describe_failure(const Error& error) {
     return error.detail.starts_with("expected: ") ? error.detail : error.to_string();
@@ -85,11 +94,11 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
                    ? state.params[name]
                    : 0;
     };
-    // These scripts are written for three brokers. All but the drills have a cluster of their own.
+    // These scripts are written for three brokers, and have a cluster of their own.
     const auto wanted_of_three = [&](const std::string& name) -> std::uint64_t {
         return state.params["nodes"] == 3 || !options.pins.contains("nodes") ? wanted(name) : 0;
     };
-    const auto drill = static_cast<Drill>(state.brokers.size() == 3 ? wanted("drill") : 0);
+    const Drill drill = drill_for(static_cast<Drill>(wanted("drill")), state);
     const std::uint64_t availability = wanted("availability");
     const std::uint64_t test = wanted_of_three("acceptance");
     const std::uint64_t saturation = wanted_of_three("saturation");

@@ -102,14 +102,15 @@ void MemberChecker::on_idle() {
 void MemberChecker::judge_step(const VoterHistory::Epoch& before,
                                const VoterHistory::Epoch& after) {
     if (before.membership == after.membership) return;
+    // The operator has taken this step by force, and checker 220 judges its result.
+    if (!before.membership && world_.forced && world_.forced->removes_others &&
+        after.members() == BrokerSet().set(world_.forced->survivor))
+        return;
     const auto seen = [&] {
         return Seen{
             fmt::format("{} are followed by {}", list_members(before), list_members(after))};
     };
-    const bool is_forced = !before.membership && world_.forced && world_.forced->removes_others &&
-                           after.members() == BrokerSet().set(world_.forced->survivor);
-    judge(is_forced || (before.voters ^ after.voters).count() <= 1,
-          "the voters change by one at a time", seen);
+    judge((before.voters ^ after.voters).count() <= 1, "the voters change by one at a time", seen);
     judge((after.voters & ~before.voters & ~before.complete).none(),
           "a learner becomes a voter only after it has caught up", seen);
     if (before.voters != after.voters) {

@@ -113,7 +113,6 @@ class CommandEpisode final : public Episode {
     Result<bool> send(Fiber& fiber, wire::GroupAction action) {
         using enum wire::GroupAction;
         wire::GroupRequest request{.action = action, .name = round_.name};
-        const wire::Position second{PartitionIndex(0), Sequence(2)};
         switch (action) {
             case CONFIGURE:
                 request.topic_id = round_.topic_id;
@@ -129,11 +128,15 @@ class CommandEpisode final : public Episode {
             case LIST_AFTER:
                 request.name = "commands";
                 return expect_text(fiber, request, round_.name);
-            case SEEK:
+            case SEEK: {
                 request.topic_id = round_.topic_id;
-                request.positions = {second};
+                request.positions = {{PartitionIndex(0), Sequence(2)}};
                 round_.is_moved = true;
-                return expect_text(fiber, request, "");
+                const Result<ByteVector> moved = client::ask_directory(fiber, context(), request);
+                // An earlier attempt may have moved it during this one.
+                if (!moved.is(ErrorCode::GROUP_EXISTS_MISMATCH)) MORTAR_TRY(moved);
+                return moved.ok();
+            }
             case PREVIEW_SEEK:
                 return preview_seek_to_end(fiber);
             case DELETE: {

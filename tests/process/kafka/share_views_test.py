@@ -67,6 +67,13 @@ class Commands(ShareViewCase):
             self.cli("groups", "seek", SHOWN, "--kafka", "--to", target, "--dry-run", says=effect)
         self.assertEqual(self.cli("topics", "purge", "jobs", "--dry-run"), "dry_run\t0\t6\n")
 
+    def test_a_queue_is_shown_after_a_seek(self) -> None:
+        self.fill_queue()
+        self.assertEqual(self.connect().call("ShareGroupHeartbeat", group=NAME, member=MEMBER, epoch=-1)["error"], "NONE")
+        self.cli("groups", "seek", SHOWN, "--kafka", "--to", 4, "--partition", 0, "--yes")
+        self.assertEqual([row["ready"] for row in json.loads(self.cli("groups", "queues", "--json"))], [2])
+        self.assertEqual([row["total_lag"] for row in json.loads(self.cli("groups", "list", "--kafka", "--json"))], [2])
+
     def test_a_token_sees_a_queue_of_its_topics_but_not_who_holds_it(self) -> None:
         self.fill_queue(needs_token=True, admin_requires_token=True)
         reader = self.token("reader", "--consume", "jobs")

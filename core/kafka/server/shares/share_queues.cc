@@ -216,6 +216,8 @@ Result<void> ShareQueues::move(Fiber& fiber, const std::string& group, TopicId t
         return plan_creation(projected, group, topic_id, starts);
     };
     MORTAR_TRY(node_.metadata.propose_after(fiber, conflicts, plan));
+    // So that it is reported before a worker fetches. The move is committed, whatever this returns.
+    if (const ConsumerGroup* queue = find(group, topic_id)) (void)open(*queue);
     return {};
 }
 

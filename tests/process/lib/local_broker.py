@@ -30,9 +30,9 @@ def free_address():
     return f"127.0.0.1:{free_ports(1)[0]}"
 
 
-def wait_until(condition, what):
+def wait_until(condition, what, seconds=PATIENCE_SECONDS):
     """Returns the condition's first true value."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + seconds
     while not (result := condition()):
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.05)
@@ -86,10 +86,10 @@ class Node:
             self.process.kill()
             self.process.wait()
 
-    def terminate(self):
+    def terminate(self, seconds=PATIENCE_SECONDS):
         """A clean stop."""
         self.process.terminate()
-        assert self.process.wait(PATIENCE_SECONDS) == 0, f"node {self.number} did not stop cleanly: {self.log.read_text()[-2000:]}"
+        assert self.process.wait(seconds) == 0, f"node {self.number} did not stop cleanly: {self.log.read_text()[-2000:]}"
 
     def request(self, path, method="GET", **headers):
         """Returns the status, the headers and the body."""

@@ -7,7 +7,9 @@ endfunction()
 
 mortar_benchmark(event_loop unit_tests --gtest_filter=RealScheduler.*:RealNet.*)
 foreach(suite HostileClients HostileLoad QuorumLevels Shutdown)
-  mortar_benchmark(${suite} process_tests --gtest_filter=${suite}.*)
+  if(DEFINED ${suite}_COMMAND)
+    mortar_benchmark(${suite} ${${suite}_COMMAND})
+  endif()
 endforeach()
 # The last argument: a PUB may take ten times as long as without the hostile clients.
 mortar_benchmark(hostile_web ${PROCESS_DIR}/hostile_web_test.py ${CMAKE_SOURCE_DIR} $<TARGET_FILE:mortarmqd> 16 10)

@@ -30,7 +30,7 @@ set(SIMULATED_TESTS ${REGISTERED_TESTS})
 list(FILTER SIMULATED_TESTS INCLUDE REGEX "^(sim[.].*|process[.]determinism)$")
 set_tests_properties(${SIMULATED_TESTS} PROPERTIES ${SIMULATED_ENVIRONMENT})
 add_custom_target(asan_tests)
-add_dependencies(asan_tests unit_tests process_tests sim mortarmqd mortarmq mortarmq-dump mqtt-bridge store_driver)
+add_dependencies(asan_tests unit_tests sim mortarmqd mortarmq mortarmq-dump mqtt-bridge store_driver)
 
 # These start before the short unit tests, so that a run does not end with one long test on one core.
 set_property(TEST ${REGISTERED_TESTS} PROPERTY COST 100)

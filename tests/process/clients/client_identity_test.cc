@@ -1,26 +1,38 @@
 // The C++ client against a real broker: use after fork, and a producer that the broker has evicted.
+// client_identity_test.py runs each test with a new broker, whose address is in MORTAR_TEST_BROKER.
 #include <gtest/gtest.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <atomic>
+#include <chrono>
+#include <cstdio>
 #include <cstdlib>
+#include <functional>
+#include <future>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <vector>
 
 #include "io-real/client.h"
-#include "tests/process/lib/mortarmqd.h"
 
 namespace mortar::process::client_identity_test {
 namespace {
 
+using Millis = std::chrono::milliseconds;
+
 class ClientIdentity : public ::testing::Test {
   protected:
+    void SetUp() override { ASSERT_NE(address, nullptr) << "client_identity_test.py runs this"; }
+
     mortarmq::Client connect() const {
         mortarmq::ClientOptions options;
-        options.addresses = {"127.0.0.1:" + std::to_string(broker.client_port())};
+        options.addresses = {std::string(address)};
         return std::move(mortarmq::Client::connect(options).value());
     }
 
-    TempFolder folder;
-    Broker broker{folder / "data"};
+    const char* address = std::getenv("MORTAR_TEST_BROKER");
 };
 
 // The child's wait status: 0 if none of its expectations failed, SIGALRM if it hung.
@@ -109,13 +121,13 @@ TEST_F(ClientIdentity, a_child_can_destroy_what_it_inherited_and_connect_again) 
 TEST_F(ClientIdentity, an_idle_producer_continues_in_order_after_it_was_evicted) {
     constexpr std::uint64_t OTHER_COUNT = 1100;
     mortarmq::Client client = connect();
-    const TopicId topic(client.create_topic("t", 1).value().topic_id);
+    const auto topic_id = client.create_topic("t", 1).value().topic_id;
     ASSERT_TRUE(client.publish("t", "", "a").ok());
-    const std::unique_ptr<RawClient> others = connected_client(broker.client_port());
-    for (std::uint64_t producer = 1; producer <= OTHER_COUNT; ++producer)
-        ASSERT_TRUE(others->say(pub_of(topic, "other", producer, 1)));
-    for (std::uint64_t i = 0; i < OTHER_COUNT; ++i)
-        ASSERT_EQ(others->read_answer().value().code, ErrorCode{});
+    // The script publishes one message for each of these producers, and then answers.
+    std::cout << "other producers: " << topic_id << ' ' << OTHER_COUNT << '\n' << std::flush;
+    std::string answer;
+    std::getline(std::cin, answer);
+    ASSERT_EQ(answer, "published");
 
     // More than the window: some are in flight at the refusal and some are queued.
     std::vector<std::future<mortarmq::Result<mortarmq::Receipt>>> receipts(1500);

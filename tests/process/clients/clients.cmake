@@ -8,7 +8,13 @@ add_test(NAME process.slow_handler COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_D
 set_tests_properties(process.slow_handler PROPERTIES TIMEOUT 600)
 add_test(NAME process.producer_identity COMMAND ${OWN_NETWORK} python3 -B ${PROCESS_DIR}/clients/producer_identity_test.py ${CMAKE_BINARY_DIR}/bin)
 set_tests_properties(process.producer_identity PROPERTIES TIMEOUT 300)
-mortar_process_suites(ClientIdentity)
+add_executable(client_identity ${PROCESS_DIR}/clients/client_identity_test.cc)
+target_link_libraries(client_identity PRIVATE mortar_core mortar_io_real fmt::fmt nlohmann_json::nlohmann_json GTest::gtest GTest::gtest_main Threads::Threads)
+mortar_test_program(client_identity)
+target_compile_definitions(client_identity PRIVATE $<$<BOOL:${MORTAR_ASAN}>:MORTAR_ASAN>)
+add_test(NAME process.ClientIdentity COMMAND ${OWN_NETWORK}
+  python3 -B ${PROCESS_DIR}/clients/client_identity_test.py ${CMAKE_BINARY_DIR}/bin $<TARGET_FILE:client_identity>)
+set_tests_properties(process.ClientIdentity PROPERTIES TIMEOUT 300)
 
 add_test(NAME process.error_table COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tools/dev/error-table --check)
 add_test(NAME process.python_bundle COMMAND python3 -B ${CMAKE_SOURCE_DIR}/tools/python/bundle --check)

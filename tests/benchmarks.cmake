@@ -12,7 +12,7 @@ foreach(suite HostileClients HostileLoad QuorumLevels Shutdown)
   endif()
 endforeach()
 # The last argument: a PUB may take ten times as long as without the hostile clients.
-mortar_benchmark(hostile_web ${PROCESS_DIR}/hostile_web_test.py ${CMAKE_SOURCE_DIR} $<TARGET_FILE:mortarmqd> 16 10)
+mortar_benchmark(hostile_web ${PROCESS_DIR}/broker/hostile_web_test.py ${CMAKE_SOURCE_DIR} $<TARGET_FILE:mortarmqd> 16 10)
 if(NOT MORTAR_ASAN)
   foreach(scenario deletion retention retention_failover groups fetch slow_follower)
     set(recovery python3 -B ${PROCESS_DIR}/broker/recovery_times.py ${CMAKE_BINARY_DIR}/bin --only ${scenario})

@@ -290,7 +290,9 @@ class ElectionSound : public Checker {
                                           election.vote_count)};
               });
         if (election.bases.empty()) return;
-        judge_confirmed(frame.from, election, install.leader_epoch);
+        // A forced candidate need not wait for the vote that completes this majority.
+        if (election.blank_voters.none() || !is_won_by_force(election, frame.from))
+            judge_confirmed(frame.from, election, install.leader_epoch);
         if (world_.members) judge_voters(frame.from, election, install);
     }
     // Blank voters count only for the node on which the operator has forced an election.

@@ -8,7 +8,6 @@
 #include "core/client/producer.h"
 #include "core/client/queries.h"
 #include "sim/base/required_uses.h"
-#include "sim/drill/drills.h"
 #include "sim/workload/episode.h"
 
 namespace mortar::sim {
@@ -265,7 +264,8 @@ class CommandEpisode final : public Episode {
 
     Result<bool> transfer_leadership(Fiber& fiber) {
         // After a transfer, the preferred node need not lead again, which that drill waits for.
-        if (!state_.has_faults() || static_cast<Drill>(state_.params["drill"]) == Drill::BUSY_NODES)
+        if (!state_.has_faults() ||
+            state_.params["drill"] == Params::script_number("drill", "busy-nodes").value())
             return false;
         const wire::Manage request{
             .action = wire::ManageAction::TRANSFER_LEADERSHIP,

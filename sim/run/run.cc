@@ -527,7 +527,7 @@ RunProgress run_progress() {
 }
 
 RunReport run_seed(const RunOptions& options, StackPool& stacks) {
-    return Run(options, stacks).go();
+    return std::make_unique<Run>(options, stacks)->go();
 }
 
 }  // namespace mortar::sim

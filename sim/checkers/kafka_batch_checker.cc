@@ -89,10 +89,12 @@ class KafkaBatchesWhole final : public KafkaChecker {
     }
 
     bool is_whole_on_majority(PartitionKey log, Sequence shown, DurableLogs::Read read) {
+        // A dead letter can equal a record that a producer has sent inside a batch.
+        const bool is_letter = world_.letter_topics.contains(log.topic_id);
         return world_.is_on_majority([&](std::size_t broker) {
             std::set<Sequence> ends;  // a repaired replica can have had two records there
             const auto note_end = [&](const SeenRecord& record) {
-                const Place place = place_of(record).value_or(Place{});
+                const Place place = is_letter ? Place{} : place_of(record).value_or(Place{});
                 ends.insert(shown.plus(place.count - place.index - 1));
                 return place.is_last();
             };

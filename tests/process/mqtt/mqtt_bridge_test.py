@@ -47,7 +47,9 @@ class Failovers(Scenario):
             "out": [{"topic": "out", "group": "bridge", "mqtt_topic": "out/{partition}"}],
             "listen_admin": f"127.0.0.1:{self.health_port}"}))
         self.bridge = self.start("bridge", BIN / "mqtt-bridge", "--config", self.work / "bridge.json")
-        self.start("device", BIN / "mqtt_sub", "-p", str(self.mqtt_port), "-t", "out/#", "-i", "device", "--keep-session")
+        with open(self.work / "device.log", "wb") as received:
+            self.background(subprocess.Popen([BIN / "mqtt_sub", "-p", str(self.mqtt_port), "-t", "out/#", "-i", "device", "--keep-session"],
+                                             stdout=received))
         self.wait_for("a healthy bridge", self.is_healthy)
 
     def check_the_fallback_topic(self):
@@ -91,7 +93,7 @@ class Failovers(Scenario):
         # Some may come twice.
         self.passes("in_stored", COUNT - 1)
         self.wait_for("all inbound messages", lambda: set(self.cluster.cli("consume", "in").splitlines()) == set(inbound))
-        self.wait_for("all outbound messages", lambda: {line for line in self.log("device").splitlines() if not line.startswith("mqtt_sub")} == set(outbound))
+        self.wait_for("all outbound messages", lambda: set(self.log("device").splitlines()) == set(outbound))
         self.wait_for("a healthy bridge", self.is_healthy)
         self.bridge.terminate()
         self.assertEqual(self.bridge.wait(), 0)

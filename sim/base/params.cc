@@ -385,8 +385,9 @@ std::vector<Row> broker_rows() {
          "1 = with spare_nodes, a change may leave one or two voters, and no disk is damaged", 0, 1,
          one_of({0, 0, 0, 1})},
         {OPERATOR, "forced_election", "",
-         "1 = without spare_nodes, all disks but the leader's are lost, and an election is forced",
-         0, 1, rarely(1, 6, {0})},
+         "without spare_nodes, an election is forced after the loss of 1 = a minority, 2 = all "
+         "disks but one",
+         0, 2, rarely(1, 6, {0})},
         {OPERATOR, "forced_members", "",
          "1 = with spare_nodes, a forced election first removes all nodes but the leader", 0, 1,
          one_of({0, 0, 0, 1, 1})},

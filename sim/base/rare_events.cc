@@ -600,7 +600,7 @@ const std::vector<RareEvent>& rare_events() {
         {THREE, "members: a change starts from one node",
          "its leader needs no vote for the first step"},
         {THREE, "members: a forced election leaves one node", "it must have lost nothing"},
-        {THREE, "forced election: blank nodes follow the survivor", "it must have lost nothing"},
+        {THREE, "forced election: the remaining nodes go on", "it must have lost nothing"},
         {NONE, "forced election: the survivor lacks records, so the others return",
          "its disk is behind theirs"},
         {THREE, "members: a change is refused", "it would break a rule, or lose the majority"},
@@ -781,7 +781,7 @@ std::span<const std::string_view> events_under_faults() {
         "copy: the original reads what its copy needs",
         "members: a change starts from one node",
         "members: a forced election leaves one node",
-        "forced election: blank nodes follow the survivor",
+        "forced election: the remaining nodes go on",
         "share reset: a group that has worked is moved",
     };
     return EVENTS;

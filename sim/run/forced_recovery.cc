@@ -62,14 +62,28 @@ ForcedRecovery::ForcedRecovery(RunState& state, FaultRunner& faults, DamageBudge
                       [this] { choose_survivor(); });
 }
 
-bool ForcedRecovery::may_survive(BrokerNode& broker) const {
-    const ReplicaView view = broker.replica_view();
-    if (!view.is_leader || view.lease_until <= view.now || !state_.view.clocks_keep_margin)
-        return false;
+bool ForcedRecovery::is_sound(BrokerNode& broker) const {
     const Result<Promise> promise =
         decode_promise(broker.durable_image().read("replica/state", 0, UINT32_MAX));
     return promise.ok() && promise->marks.empty() && budget_.damaged() != &broker &&
+           !faults_.has_lost_disk(broker.node()) &&
            !state_.view.corruptions.has_file(broker.index());
+}
+
+bool ForcedRecovery::may_survive(BrokerNode& broker) const {
+    const ReplicaView view = broker.replica_view();
+    return view.is_leader && view.lease_until > view.now && state_.view.clocks_keep_margin &&
+           is_sound(broker) && choose_keepers(broker);
+}
+
+std::optional<BrokerSet> ForcedRecovery::choose_keepers(const BrokerNode& survivor) const {
+    BrokerSet keepers;
+    if (state_.changes_members() || state_.params["forced_election"] == 2) return keepers;
+    for (const auto& broker : state_.brokers) {
+        keepers[broker->index()] = broker.get() != &survivor && is_sound(*broker);
+        if (keepers.count() == state_.brokers.size() / 2) return keepers;
+    }
+    return std::nullopt;
 }
 
 void ForcedRecovery::choose_survivor() {
@@ -84,6 +98,7 @@ void ForcedRecovery::choose_survivor() {
         return;
     }
     survivor_ = found->get();
+    keepers_ = choose_keepers(*survivor_).value();
     logs_ = logs_in_catalog(survivor_->broker()->catalog());
     applied_ = survivor_->applied();
     state_.tell("all voters but " + survivor_->name() + " fail");
@@ -163,22 +178,31 @@ void ForcedRecovery::start_survivor() {
     state_.tell("an election is forced on " + survivor_->name());
     release(*survivor_, milliseconds(rng_.between(20, 1'000)));
     for (BrokerNode* other : others_) {
-        if (state_.changes_members()) {
-            other->is_removed = true;
-            continue;
-        }
-        release(*other, milliseconds(rng_.between(500, 2'000)));
-        faults_.lose_disk(other->node());
+        if (state_.changes_members()) other->is_removed = true;
+        if (keepers_[other->index()]) release(*other, milliseconds(rng_.between(20, 1'000)));
     }
+    if (!state_.changes_members() && keepers_.none()) replace_lost_disks();
     is_pending_ = false;
     await_recovery();
 }
 
+void ForcedRecovery::replace_lost_disks() {
+    for (BrokerNode* other : others_) {
+        if (keepers_[other->index()]) continue;
+        release(*other, milliseconds(rng_.between(500, 2'000)));
+        faults_.lose_disk(other->node());
+    }
+}
+
 void ForcedRecovery::await_recovery() {
-    const bool leads = !has_led_ && survivor_->replica_view().is_leader;
+    const bool leads = !has_led_ && std::ranges::any_of(state_.brokers, [](const auto& broker) {
+        return broker->replica_view().is_leader;
+    });
     has_led_ = has_led_ || leads;
+    // If blank nodes came sooner, they could complete the majority, and a keeper that had not voted would be refused.
+    if (leads && keepers_.any()) replace_lost_disks();
     MORTAR_SOMETIMES(leads && !state_.changes_members(),
-                     "forced election: blank nodes follow the survivor");
+                     "forced election: the remaining nodes go on");
     MORTAR_SOMETIMES(leads && state_.changes_members(),
                      "members: a forced election leaves one node");
     const BrokerSet voters = state_.view.present_voters();

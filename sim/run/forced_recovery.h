@@ -1,5 +1,6 @@
-// ForcedRecovery takes all brokers but the leader away for good while the faults last, and runs `cluster force-leader` on that one.
-// In a run whose members change, it does so with --members, before the first change. Otherwise the others return with empty disks.
+// ForcedRecovery takes the leader's peers down while the faults last, and runs `cluster force-leader` on the leader. In a run whose
+// members change, it does so with --members before the first change, and all others are gone. Otherwise a minority, or with
+// forced_election=2 every other voter, returns with an empty disk.
 // Invariant: it forces the election only if the survivor has synced all that the others have, so every checker still applies. If the
 //            survivor has not, the others return with their disks. No fault damages a disk until three voters are healthy again.
 #pragma once
@@ -35,7 +36,11 @@ class ForcedRecovery {
     void start_survivor();
     void await_recovery();
 
+    bool is_sound(BrokerNode& broker) const;
     bool may_survive(BrokerNode& broker) const;
+    // Those that keep their disks beside the survivor. Nothing while too few are sound.
+    std::optional<BrokerSet> choose_keepers(const BrokerNode& survivor) const;
+    void replace_lost_disks();
     bool has_all_of(BrokerNode& other) const;
     Result<void> force_leader(Fiber& fiber);
     // No broker starts on its node until release.
@@ -51,6 +56,7 @@ class ForcedRecovery {
     Rng rng_;
     MonoTime give_up_at_;
     BrokerNode* survivor_ = nullptr;
+    BrokerSet keepers_;
     std::vector<BrokerNode*> others_;
     std::vector<PartitionKey> logs_;  // of the survivor's catalog
     MutationId applied_;              // the last mutation in it

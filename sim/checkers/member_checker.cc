@@ -133,7 +133,9 @@ void MemberChecker::judge_step(const VoterHistory::Epoch& before,
     judge((before.voters & ~after.voters & ~leaving_brokers(earlier)).none(),
           "only a voter that was marked as leaving is removed", seen);
     const std::size_t staying_count = (after.members() & ~leaving_brokers(later)).count();
-    judge(staying_count >= 1 && staying_count <= 5 && after.voters.count() <= 6 &&
+    // A cancellation keeps the present voters, however many they are.
+    const bool is_cancelled = after.voters == before.voters && !later.is_changing();
+    judge(staying_count >= 1 && (staying_count <= 5 || is_cancelled) && after.voters.count() <= 6 &&
               after.members().count() <= 8,
           "a change leaves one to five nodes, with at most six voters and eight nodes on the way",
           seen);

@@ -97,7 +97,7 @@ class CommandEpisode final : public Episode {
             if (!faults_on()) break;
             command_ = name_of_use(action);
             if (MORTAR_TRY(send(fiber, action))) note_use(command_);
-            MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 800))));
+            MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 300))));
         }
         return {};
     }
@@ -267,11 +267,17 @@ class CommandEpisode final : public Episode {
         if (!state_.has_faults() ||
             state_.params["drill"] == Params::script_number("drill", "busy-nodes").value())
             return false;
-        const wire::Manage request{
+        wire::Manage request{
             .action = wire::ManageAction::TRANSFER_LEADERSHIP,
             .fields = static_cast<std::uint8_t>(rng_.below(2)),
             .successor = state_.brokers[rng_.below(state_.brokers.size())]->node_id()};
-        const Result<wire::ManageResult> result = manage_briefly(fiber, request);
+        Result<wire::ManageResult> result = manage_briefly(fiber, request);
+        // The successor must be in sync, so the operator waits and lets the leader choose.
+        for (int left = 3; left > 0 && result.is(ErrorCode::OUT_OF_RANGE); --left) {
+            MORTAR_TRY(sleep(fiber, milliseconds(500)));
+            request.fields = 0;
+            if (faults_on()) result = manage_briefly(fiber, request);
+        }
         if (!result.ok()) return false;
         expect(request.fields == 0 ? result->kept_count != result->removed_count
                                    : result->kept_count == request.successor.value,

@@ -1,5 +1,6 @@
 // An operator keeps a topic's history in the object store, with small local limits. While the faults last, it publishes, changes
 // the limits, stops and resumes the uploads, turns object storage off and on, purges, and fills and deletes a second topic.
+// It purges a third one after each upload.
 // Disks become short of space, so that messages leave them whatever the limits. A copy of the cluster is given up at the end.
 // With tiering=2 it also moves the topics of the other workloads to the store, so that all their clients and checkers meet it.
 // The first topic stays, so that the end of the run and the drills meet it.
@@ -23,6 +24,7 @@ class ArchiveEpisode final : public Episode {
 
   private:
     static constexpr const char* BRIEF_TOPIC = "archive-brief";
+    static constexpr const char* PURGED_TOPIC = "archive-purged";
 
     Result<void> run(Fiber& fiber) override {
         MORTAR_TRY(raise_format(fiber));
@@ -31,11 +33,14 @@ class ArchiveEpisode final : public Episode {
         const auto partition_count = static_cast<std::uint16_t>(rng_.between(1, 3));
         archive_->topic_id = MORTAR_TRY(create(fiber, Archive::TOPIC, partition_count));
         archive_->partition_count = partition_count;
+        purged_log_ = {MORTAR_TRY(create(fiber, PURGED_TOPIC, 1)), PartitionIndex(0)};
+        MORTAR_TRY(publish(fiber, PURGED_TOPIC));
         while (faults_on()) {
             MORTAR_TRY(step(fiber));
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 200))));
         }
         if (has_brief_topic_) MORTAR_TRY(delete_topic(fiber, BRIEF_TOPIC));
+        MORTAR_TRY(delete_topic(fiber, PURGED_TOPIC));
         MORTAR_TRY(configure(fiber, Archive::TOPIC, draw_local_limits()));
         while (archive_->client_count > 0)
             MORTAR_TRY(sleep(fiber, milliseconds(200)));
@@ -50,9 +55,10 @@ class ArchiveEpisode final : public Episode {
         if (state_.params["tiering"] == 2) MORTAR_TRY(move_another_topic(fiber));
         if (lacks_space_ && rng_.one_in(20))
             set_short_of_space(*state_.brokers[rng_.below(state_.brokers.size())], rng_.one_in(2));
+        if (has_object_to_purge()) return purge_and_refill(fiber);
         if (rng_.one_in(40)) return configure(fiber, Archive::TOPIC, draw_settings());
         if (rng_.one_in(25)) return create_or_delete_brief_topic(fiber);
-        if (removes_ && rng_.one_in(20)) return remove_some(fiber);
+        if (removes_ && rng_.one_in(40)) return remove_some(fiber);
         return publish(fiber, has_brief_topic_ && rng_.one_in(3) ? BRIEF_TOPIC : Archive::TOPIC);
     }
 
@@ -61,6 +67,21 @@ class ArchiveEpisode final : public Episode {
             client::create_topic(fiber, env_, link_, topic, partition_count, after(patience())));
         MORTAR_TRY(configure(fiber, topic, draw_local_limits()));
         return created.topic_id;
+    }
+
+    bool has_object_to_purge() const {
+        const auto& partitions = state_.tier->objects().partitions();
+        const auto found = partitions.find(purged_log_);
+        return found != partitions.end() && found->second.state.uploaded_through > purged_through_;
+    }
+
+    // No group holds this topic, so its objects expire early enough to be deleted while the faults last.
+    Result<void> purge_and_refill(Fiber& fiber) {
+        purged_through_ =
+            state_.tier->objects().partitions().at(purged_log_).state.uploaded_through;
+        MORTAR_TRY(client::manage(fiber, env_, link_, PURGED_TOPIC, {wire::ManageAction::PURGE},
+                                  after(patience())));
+        return publish(fiber, PURGED_TOPIC);
     }
 
     Result<void> create_or_delete_brief_topic(Fiber& fiber) {
@@ -211,6 +232,8 @@ class ArchiveEpisode final : public Episode {
     bool removes_;
     bool lacks_space_ = rng_.one_in(3);
     bool has_brief_topic_ = false;
+    PartitionKey purged_log_;
+    Sequence purged_through_;
     std::set<TopicId> moved_;
 };
 
@@ -231,7 +254,7 @@ std::vector<std::unique_ptr<Episode>> make_archive_episodes(RunState& state) {
                          [archive](Rng& rng, const Clock&) {
                              return KafkaFeed::Message{"key", archive->draw_value(rng)};
                          },
-                         [archive] { --archive->client_count; }}));
+                         [archive] { --archive->client_count; }, true}));
     return episodes;
 }
 

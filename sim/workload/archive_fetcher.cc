@@ -36,6 +36,8 @@ class ArchiveFetcher final : public KafkaEpisode {
         if (all.empty() || !faults_on()) return !faults_on();
         MORTAR_TRY(connect(fiber));
         const ColdPartition& partition = all[rng_.below(all.size())];
+        if (partition.topic == Archive::TOPIC && rng_.one_in(2))
+            MORTAR_TRY(fetch_aborted(fiber, partition));
         if (rng_.one_in(4)) {
             MORTAR_TRY(search(fiber, partition));
         } else if (rng_.one_in(6)) {
@@ -90,10 +92,6 @@ class ArchiveFetcher final : public KafkaEpisode {
             offsets[partition.log] = {partition.topic, position.value - 1};
         } while (rng_.one_in(2));
         const bool reads_committed = rng_.one_in(2);
-        if (reads_committed && rng_.one_in(2)) {
-            for (auto& [log, position] : offsets)
-                position.second = next_aborted(log, position.second);
-        }
         do {
             const std::int64_t bytes_max = rng_.one_in(2) ? rng_.between(1, 3'000) : 1 << 20;
             MORTAR_TRY(fetch(fiber, offsets, reads_committed, bytes_max));
@@ -101,15 +99,17 @@ class ArchiveFetcher final : public KafkaEpisode {
         return {};
     }
 
-    // The first offset from this one on that is in the store and aborted. Without any, the same offset.
-    std::int64_t next_aborted(PartitionKey log, std::int64_t offset) const {
-        const auto end = static_cast<std::int64_t>(state_.view.local_after(log).value);
-        for (std::int64_t next = offset; next < end; ++next) {
-            const std::optional<SeenRecord> record =
-                state_.history.find(log, static_cast<std::uint64_t>(next) + 1);
-            if (record && state_.history.outcome_of(log, *record) == SeenMarker::ABORT) return next;
+    // Reads a partition from its first aborted record, if that is in the store.
+    Result<void> fetch_aborted(Fiber& fiber, const ColdPartition& partition) {
+        const PartitionKey log = partition.log;
+        for (Sequence next = state_.view.trimmed_through(log).next();
+             next <= state_.view.local_after(log); next = next.next()) {
+            const std::optional<SeenRecord> record = state_.history.find(log, next.value);
+            if (!record || state_.history.outcome_of(log, *record) != SeenMarker::ABORT) continue;
+            Offsets offsets{{log, {partition.topic, static_cast<std::int64_t>(next.value) - 1}}};
+            return fetch(fiber, offsets, true, 1 << 20);
         }
-        return offset;
+        return {};
     }
 
     // Advances the offsets, and drops those that are out of range.

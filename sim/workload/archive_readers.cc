@@ -128,7 +128,11 @@ class ArchiveGroup final : public ArchiveClient {
         is_shared_ = !rng_.one_in(3);
         // Meanwhile the group holds the visible start, but must not hold the local one.
         MORTAR_TRY(consume(fiber, milliseconds(500)));
-        MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 8'000))));
+        if (is_shared_ && state_.has_faults()) {
+            MORTAR_TRY(meet_lost_object(fiber));
+        } else {
+            MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 8'000))));
+        }
         while (faults_on()) {
             MORTAR_TRY(consume(fiber, milliseconds(rng_.between(500, 5'000))));
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 2'000))));
@@ -136,6 +140,28 @@ class ArchiveGroup final : public ArchiveClient {
             if (has_joined_) move_back(fiber);
         }
         return delete_group(fiber);
+    }
+
+    // A message that the group has given back leaves the disks, and its object is lost or corrupt for a while, as by store-rot.
+    Result<void> meet_lost_object(Fiber& fiber) {
+        constexpr Duration LOST_FOR = seconds(4);
+        while (!given_back_ && faults_on())
+            MORTAR_TRY(consume(fiber, milliseconds(500)));
+        if (!given_back_) return {};
+        const auto [log, sequence] = *given_back_;
+        while (state_.view.freed_through(log) < sequence && faults_on())
+            MORTAR_TRY(sleep(fiber, milliseconds(50)));
+        const auto& partitions = state_.tier->objects().partitions();
+        if (!faults_on() || !partitions.contains(log)) return {};
+        const std::shared_ptr<SimBucket> bucket = state_.tier->bucket();
+        for (const SeenEntry* entry : partitions.at(log).in_use()) {
+            if (sequence.value < entry->first || sequence.value > entry->last) continue;
+            if (bucket->find(entry->name) == nullptr) continue;
+            bucket->corrupt(entry->name, static_cast<SimBucket::Corruption>(rng_.below(3)), rng_);
+            state_.world.at(std::min(state_.world.now() + LOST_FOR, state_.faults_end),
+                            [bucket, name = entry->name] { bucket->restore(name); });
+        }
+        return consume(fiber, LOST_FOR);
     }
 
     Result<void> consume(Fiber& fiber, Duration duration) {
@@ -156,6 +182,11 @@ class ArchiveGroup final : public ArchiveClient {
                              "objects: a group gets a message from the store");
             MORTAR_SOMETIMES(is_cold(*message) && is_shared_,
                              "objects: a shared group gets a message from the store");
+            if (is_shared_ && !given_back_) {
+                given_back_ = {{archive_->topic_id, message->partition}, message->sequence};
+                consumer_->nack(*message, wire::NackReason::RETRY);
+                break;
+            }
             if (message->attempt == 1 && is_shared_ && rng_.one_in(8)) {
                 // It may be due only when it has left the disks, and the store has a fault.
                 MORTAR_TRY(
@@ -198,6 +229,7 @@ class ArchiveGroup final : public ArchiveClient {
 
     bool is_shared_ = false;
     bool has_joined_ = false;
+    std::optional<std::pair<PartitionKey, Sequence>> given_back_;  // its first message
     std::unique_ptr<client::Consumer> consumer_;
 };
 

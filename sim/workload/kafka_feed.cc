@@ -17,7 +17,8 @@ class FeedProducer final : public TransactionalProducer {
             MORTAR_TRY(sleep(fiber, milliseconds(200)));
         restart_as(node_.name());
         while (faults_on()) {
-            const Result<void> sent = rng_.one_in(2) ? transact(fiber) : send_batch(fiber);
+            const Result<void> sent =
+                feed_.begins_with_abort || rng_.one_in(2) ? transact(fiber) : send_batch(fiber);
             if (!sent.is(FENCED)) MORTAR_TRY(sent);
             if (sent.is(FENCED)) restart_as(node_.name());
             if (sent.is(FENCED) || has_abandoned_request_) has_epoch_ = false;
@@ -54,6 +55,7 @@ class FeedProducer final : public TransactionalProducer {
             const Outputs outputs{{{feed_.topic, draw_partition()}, draw_records()}};
             const kafka_wire::Produce request = MORTAR_TRY(prepare(fiber, outputs));
             MORTAR_TRY(produce(fiber, request));
+            if (std::exchange(feed_.begins_with_abort, false)) return end(fiber, false);
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, rng_.one_in(4) ? 2'000 : 100))));
         } while (rng_.one_in(3));
         return end(fiber, !rng_.one_in(3));

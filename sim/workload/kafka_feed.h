@@ -18,6 +18,7 @@ struct KafkaFeed {
     std::function<std::uint16_t()> partition_count;  // 0 until the topic is ready
     std::function<Message(Rng&, const Clock&)> draw_message;
     std::function<void()> on_done;  // no transaction is open, and nothing more will be stored
+    bool begins_with_abort = false;
 };
 
 std::unique_ptr<Episode> make_kafka_feed(RunState& state, const std::string& name, KafkaFeed feed);

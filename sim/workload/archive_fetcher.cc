@@ -105,7 +105,10 @@ class ArchiveFetcher final : public KafkaEpisode {
         for (Sequence next = state_.view.trimmed_through(log).next();
              next <= state_.view.local_after(log); next = next.next()) {
             const std::optional<SeenRecord> record = state_.history.find(log, next.value);
-            if (!record || state_.history.outcome_of(log, *record) != SeenMarker::ABORT) continue;
+            if (!record) break;
+            // One gap can cover billions of sequences.
+            next = std::max(next, Sequence(record->sequence));
+            if (state_.history.outcome_of(log, *record) != SeenMarker::ABORT) continue;
             Offsets offsets{{log, {partition.topic, static_cast<std::int64_t>(next.value) - 1}}};
             return fetch(fiber, offsets, true, 1 << 20);
         }

@@ -130,6 +130,9 @@ class ArchiveGroup final : public ArchiveClient {
         MORTAR_TRY(consume(fiber, milliseconds(500)));
         if (is_shared_ && state_.has_faults()) {
             MORTAR_TRY(meet_lost_object(fiber));
+            // Another reader may have brought that message into the leader's cache.
+            given_back_.reset();
+            MORTAR_TRY(meet_lost_object(fiber));
         } else {
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 8'000))));
         }
@@ -229,7 +232,7 @@ class ArchiveGroup final : public ArchiveClient {
 
     bool is_shared_ = false;
     bool has_joined_ = false;
-    std::optional<std::pair<PartitionKey, Sequence>> given_back_;  // its first message
+    std::optional<std::pair<PartitionKey, Sequence>> given_back_;  // the message that is to wait
     std::unique_ptr<client::Consumer> consumer_;
 };
 

@@ -109,8 +109,9 @@ class CompactionSound final : public KafkaChecker {
         CompactionSwitch step;    // the latest
         std::uint64_t chunk = 0;  // the last one that was judged
         std::uint64_t pass = 0;
-        std::uint64_t cursor = 0;   // where that chunk ends
-        std::uint64_t through = 0;  // the highest cursor
+        std::uint64_t cursor = 0;    // where that chunk ends
+        std::uint64_t through = 0;   // the highest cursor
+        std::uint64_t pass_end = 0;  // the highest
         std::uint64_t read_through = 0;
         std::map<std::uint64_t, Kept> kept;  // the messages up to there that were not removed
         std::map<std::uint64_t, std::set<std::uint64_t>> by_key;  // those that are not aborted
@@ -119,9 +120,18 @@ class CompactionSound final : public KafkaChecker {
 
     void note_sent(std::uint64_t digest) { first_sent_.try_emplace(digest, clock_.now()); }
 
+    // The record after an earlier pass may not have been committed, and another may have replaced it since.
+    static void forget_after(Table& table, std::uint64_t sequence) {
+        for (auto at = table.kept.upper_bound(sequence); at != table.kept.end();
+             at = table.kept.erase(at))
+            table.by_key[at->second.original.key_digest].erase(at->first);
+        table.read_through = std::min(table.read_through, sequence);
+    }
+
     // A pass may also know some keys of the record after its end, if that one is stable too.
     bool read_history(Table& table, std::uint64_t pass_end) {
         const PartitionKey log = table.step.log;
+        if (pass_end > table.pass_end) forget_after(table, std::exchange(table.pass_end, pass_end));
         table.read_through = std::max(table.read_through, table.step.trimmed.value);
         // Nothing later may be looked up: beyond the log's end, a misdirected write can have left another log's batch.
         const std::optional<SeenRecord> next = history_.find(log, pass_end + 1);

@@ -112,15 +112,17 @@ DescribeShareGroupOffsetsResponse::Group describe_share_offsets(
     return group;
 }
 
-Status share_change_status(const Result<void>& changed, const Term& term, std::string_view group) {
+// was_empty: before the change. A refusal waits for earlier mutations, and a new leader's wait for members may end meanwhile.
+Status share_change_status(const Result<void>& changed, const Term& term, std::string_view group,
+                           bool was_empty) {
     if (changed.ok()) return {};
     const Error& error = changed.error();
     if (Status refusal = check_stopped(term.coordinator.groups(), group); !refusal.ok())
         return refusal;
     switch (error.code) {
         case ErrorCode::GROUP_EXISTS_MISMATCH:
-            return {term.share_queues->check_empty(group).ok() ? Code::INVALID_REQUEST
-                                                               : Code::NON_EMPTY_GROUP,
+            return {was_empty && term.share_queues->check_empty(group).ok() ? Code::INVALID_REQUEST
+                                                                            : Code::NON_EMPTY_GROUP,
                     error.detail};
         case ErrorCode::QUOTA_EXCEEDED:
             return {Code::POLICY_VIOLATION, error.detail};
@@ -177,10 +179,11 @@ TopicResult<AlterShareGroupOffsetsResponse::Partition> move_share_topic(
         positions.push_back({partition, std::max(passed, trimmed).next()});
     }
     if (positions.empty()) return result;
+    const bool was_empty = term.share_queues->check_empty(group).ok();
     const Result<void> moved =
         term.share_queues->move(call.fiber, group, topic.topic_id, positions);
     call.access.audit("move Kafka group", group, moved.ok() ? nullptr : &moved.error());
-    const Status status = share_change_status(moved, term, group);
+    const Status status = share_change_status(moved, term, group, was_empty);
     for (auto& partition : result.partitions) {
         if (partition.status.ok()) partition.status = status;
     }
@@ -198,10 +201,11 @@ DeleteShareGroupOffsetsResponse::Topic delete_share_topic(const Call& call, Term
         return {std::string(name),
                 {},
                 {Code::UNKNOWN_TOPIC_OR_PARTITION, "the group has no offsets in this topic"}};
+    const bool was_empty = term.share_queues->check_empty(group).ok();
     const Result<void> deleted = term.share_queues->remove(call.fiber, group, topic.topic_id);
     call.access.audit("delete offsets of Kafka group", group,
                       deleted.ok() ? nullptr : &deleted.error());
-    return {std::string(name), topic.uuid(), share_change_status(deleted, term, group)};
+    return {std::string(name), topic.uuid(), share_change_status(deleted, term, group, was_empty)};
 }
 
 // Clients look for the coordinator, and retry, only if the whole request has such a code.

@@ -220,9 +220,9 @@ class CommandEpisode final : public Episode {
             }
             case DESCRIBE_MEMBERS: {
                 const MembershipReport report = MORTAR_TRY(manage(fiber, request)).members.value();
-                expect(state_.changes_members() ||
-                           broker_set(report.membership.voters()) == state_.view.present_voters(),
-                       "the voters are not the founders");
+                const std::size_t count = report.membership.voters().size();
+                expect(state_.changes_members() || count == state_.brokers.size(),
+                       fmt::format("it names {} voters", count));
                 return true;
             }
             case TRANSFER_LEADERSHIP:

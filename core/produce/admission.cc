@@ -307,6 +307,11 @@ void Admission::report_refusals(const DiskSpace& space) {
     std::erase_if(refused_since_, [&](const auto& each) { return !refused.contains(each.first); });
     std::erase_if(reported_, [&](TopicId topic_id) { return !refused.contains(topic_id); });
     const MonoTime now = env_.clock.now();
+    // A follower has less headroom than this node. The reserves are added crosswise, so that nothing goes below zero.
+    const bool is_follower_fuller =
+        follower_.reserve_bytes > 0 &&
+        follower_.free_bytes + reserved_bytes(space) < space.free_bytes + follower_.reserve_bytes;
+    const std::uint64_t free_bytes = is_follower_fuller ? follower_.free_bytes : space.free_bytes;
     for (const TopicId topic_id : refused) {
         const MonoTime since = refused_since_.try_emplace(topic_id, now).first->second;
         const Topic* topic = metadata_.catalog().find_topic(topic_id);
@@ -315,7 +320,8 @@ void Admission::report_refusals(const DiskSpace& space) {
             continue;
         env_.log.error("topic_disk_share_used",
                        {{"topic", topic->name},
-                        {"free_bytes", std::to_string(space.free_bytes)},
+                        {"disk_of", is_follower_fuller ? "follower" : "leader"},
+                        {"free_bytes", std::to_string(free_bytes)},
                         {"advice", "its producers are refused: limit or purge it, or add space"}});
     }
 }

@@ -55,7 +55,8 @@ class LastByte:
     node_count = 3
 
     def setUp(self):
-        self.start(*[330] * self.node_count)
+        # A topic may take half of the space above the reserve of 256 MiB, and the journal holds a second copy for a while.
+        self.start(*[400] * self.node_count)
         for node in self.nodes:
             wait_until(lambda node=node: bytes_in(node.data) > 17 * MIB, "the reserve and the spare files")
         self.cluster.cli("topics", "create", "t", "--partitions", 16)
@@ -230,7 +231,7 @@ class ThreeNodesOnExt4(ThreeNodes):
 
 class UnequalDisks(SmallDisks):
     def test_producers_leave_the_followers_room_for_compaction(self):
-        self.start(1000, 340, 340)
+        self.start(1000, 440, 440)
         leader, *followers = self.nodes
         wait_until(lambda: self.cluster.leader() is leader, "the node with the large disk to lead")
         self.cluster.cli("topics", "create", "t", "--partitions", 1, "--compact", "--set", "min.compaction.lag.ms=3600000")
@@ -244,10 +245,16 @@ class UnequalDisks(SmallDisks):
 
         while overwrite():
             pass
-        self.assertIs(self.cluster.leader(), leader)
+        self.assertRegex(leader.log.read_text(), r"topic_disk_share_used topic=t disk_of=follower free_bytes=[23]\d{8} ")
+        # The topic stops above the followers' reserve, so it takes another program to fill them.
         for node in followers:
-            self.assertGreater(shutil.disk_usage(node.data).free, 128 * MIB)
-        self.assertIn("follower_disks_full", leader.log.read_text())
+            free = shutil.disk_usage(node.data).free
+            self.assertGreater(free, 256 * MIB)
+            with (node.data / "other").open("wb") as file:
+                os.posix_fallocate(file.fileno(), 0, free - 240 * MIB)
+        wait_until(lambda: "follower_disks_full" in leader.log.read_text(), "the leader to notice")
+        self.cluster.cli("produce", "t", "--key-sep", " ", "--timeout", "1s", given="0 x\n", code=3, says="too few followers have disk space")
+        self.assertIs(self.cluster.leader(), leader)
         self.cluster.cli("topics", "alter", "t", "--set", "min.compaction.lag.ms=0", "--set", "segment.ms=1000")
         wait_until(overwrite, "compaction to free the followers")
         self.assertEqual(set(self.cluster.cli("consume", "t", "--format", r"%k %v\n").splitlines()), set(table.splitlines()))

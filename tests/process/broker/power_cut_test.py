@@ -57,7 +57,7 @@ def rows_of(path):
 
 def publish_until_cut(broker, partition_count, awaits_reuse, codec):
     """Returns the acknowledged values by partition and sequence."""
-    broker.cli("topics", "create", "t", "--partitions", str(partition_count))
+    broker.cli("topics", "create", "t", "--partitions", str(partition_count), "--set", "partitioner=librdkafka")
     acks, kafka_acks = broker.root / "acks", broker.root / "kafka_acks"
     acks.write_text("")
     least_ack_bytes = random.randrange(1, 100_000)

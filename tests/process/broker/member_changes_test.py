@@ -184,7 +184,8 @@ for await (const line of createInterface(process.stdin)) {{ await client.publish
         cli = [BIN / "mortarmq", "--addr", hosts, "--ca-file", root / "client/ca.pem", "--token-file", root / "client/token",
                "--connect-timeout", 60]
         change = shlex.split(re.search(r"mortarmq (cluster change .*)", steps)[1])
-        self.assertIn(f"4\tvoter\t127.0.0.5:{port + 1}\t0\tis in sync", self.run_program(*cli, *change, "--remove", 3))
+        # Each step is an election, which the new node can win.
+        self.assertRegex(self.run_program(*cli, *change, "--remove", 3), rf"\n4\tvoter\t127\.0\.0\.5:{port + 1}\t0\t(is in sync|leads)\n")
         self.assertIn("node4/node.pem", self.run_program(BIN / "mortarmq", "cluster", "renew", "--dir", root))
 
     def test_a_removed_node_accepts_no_named_token_on_its_admin_port(self):

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "core/fiber/deadline.h"
 #include "core/replica/repair/offline_mark.h"
@@ -25,6 +26,11 @@ auto survey_subject(const ReplicatedLog& log) {
 
 Error retry_because(const std::string& reason) {
     return make_error(ErrorCode::QUORUM_LOST, reason + ": retry");
+}
+
+void leave_to_operator(ReplicatedLogs& logs, PartitionKey key) {
+    ReplicatedLog* log = logs.find(key);
+    if (log != nullptr && log->is_offline()) log->set_needs_operator(true);
 }
 
 }  // namespace
@@ -65,9 +71,11 @@ void OfflineLogs::run(Fiber& fiber) {
                 continue;
             const Result<void> surveyed = survey(fiber, key);
             if (surveyed.is(ErrorCode::CANCELLED)) return;
-            if (!surveyed.ok())
-                env_.log.warn("offline_log_not_read",
-                              {{"log", log_name(key)}, {"reason", surveyed.error().to_string()}});
+            if (surveyed.ok()) continue;
+            env_.log.warn("offline_log_not_read",
+                          {{"log", log_name(key)}, {"reason", surveyed.error().to_string()}});
+            if (needs_operator(claims_of(key), options_.nodes.size()).value_or(false))
+                leave_to_operator(logs_, key);
         }
         send_report(keys);
         judge_outlooks();
@@ -79,12 +87,21 @@ void OfflineLogs::run(Fiber& fiber) {
 
 void OfflineLogs::run_merges(Fiber& fiber) {
     std::map<PartitionKey, Merge> merges;
+    std::set<PartitionKey> last_hopes;  // by the reports, only a merge can bring these back
     while (env_.scheduler.sleep_until(fiber, deadline_after(env_.clock, OFFLINE_CHECK_INTERVAL))
                .ok()) {
         std::map<PartitionKey, Merge> earlier = std::exchange(merges, {});
+        const std::set<PartitionKey> earlier_hopes = std::exchange(last_hopes, {});
         for (const PartitionKey key : marked_logs()) {
             Merge& attempts = merges[key] = earlier[key];
-            if (merge(fiber, key, attempts).is(ErrorCode::CANCELLED)) return;
+            if (needs_operator(claims_of(key), options_.nodes.size()).value_or(false)) {
+                last_hopes.insert(key);
+                // Clients wait for this attempt, and earlier ones may have come before the peers could serve them.
+                if (!earlier_hopes.contains(key)) attempts.due = {};
+            }
+            const Result<void> merged = merge(fiber, key, attempts);
+            if (merged.is(ErrorCode::CANCELLED)) return;
+            if (!merged.ok() && last_hopes.contains(key)) leave_to_operator(logs_, key);
         }
     }
 }
@@ -209,7 +226,10 @@ void OfflineLogs::judge_outlooks() {
         if (log == nullptr) continue;
         const std::optional<bool> is_needed = needs_operator(claims_of(key), options_.nodes.size());
         MORTAR_SOMETIMES(!is_needed, "offline: a log waits for the report of a node");
-        if (is_needed) log->set_needs_operator(*is_needed);
+        // Replicas that are corrupt in different places need no operator, so the end of this node's survey or merge decides.
+        const bool may_merge =
+            !options_.is_single() && !log->is_closed() && (log->faulty_from() || !own_replica(key));
+        if (is_needed && !(*is_needed && may_merge)) log->set_needs_operator(*is_needed);
     }
 }
 

@@ -33,6 +33,13 @@ def wait_until_healthy(cluster):
     return wait_until(lambda: is_level(cluster), "all nodes are level")
 
 
+def zero_block_with(node, value):
+    path, = (each for each in node.segments_with(value) if each.suffix == ".seg")
+    with path.open("r+b") as segment:
+        segment.seek(segment.read().index(value) // 4096 * 4096)
+        segment.write(bytes(4096))
+
+
 class ClusterTest(unittest.TestCase):
     def setUp(self):
         self.cluster = self.enterContext(HeldCluster.temporary(sys.argv[1], sys.argv[2]))
@@ -124,15 +131,28 @@ class LostFiles(ClusterTest):
         wait_until_healthy(cluster)
         for node, value in zip(cluster.nodes, (b"line 3000", b"line 6000", b"line 9000")):
             node.terminate()
-            path, = (each for each in node.segments_with(value) if each.suffix == ".seg")
-            with path.open("r+b") as segment:
-                segment.seek(segment.read().index(value) // 4096 * 4096)
-                segment.write(bytes(4096))
+            zero_block_with(node, value)
             cluster.start_nodes(node)
             wait_until_healthy(cluster)
         self.assertEqual(cluster.cli("consume", "t", "--from", "earliest"), lines)
         cluster.kill_nodes(wait_until_healthy(cluster))
         self.assertEqual(cluster.cli("consume", "t", "--from", "earliest"), lines)
+
+    def test_a_reader_waits_while_two_corrupt_replicas_are_merged(self):
+        """Both blocks follow the same entry of the index, so neither node can read what follows the second one in the usual way."""
+        cluster = self.cluster
+        cluster.start_new()
+        cluster.create_topic("t")
+        lines = "".join(f"line {number}\n" for number in range(20_000))
+        cluster.cli("produce", "t", given=lines)
+        wait_until_healthy(cluster)
+        for node in cluster.nodes:
+            node.terminate()
+        for node, value in zip(cluster.nodes, (b"line 7000", b"line 9000")):
+            zero_block_with(node, value)
+        cluster.start_nodes(*cluster.nodes[:2])
+        self.assertEqual(cluster.cli("consume", "t", "--from", "earliest"), lines)
+        self.assertIn("replicas_merged", cluster.logs())
 
     def test_a_node_with_a_corrupt_replica_state_rejoins(self):
         cluster = self.cluster

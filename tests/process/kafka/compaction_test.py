@@ -166,7 +166,7 @@ class Slow(CompactionCase):
         self.cluster.cli("topics", "create", name, "--partitions", 1, "--compact", "--set", AT_ONCE)
         for _ in range(3):
             self.cluster.cli("produce", name, "--key", "k", given="v\n")
-        self.wait_until(lambda: self.read_topic(name) == "v\nv\n", "a pass")
+        self.wait_until(lambda: self.read_topic(name, "-f", "%o\n") == "2\n", "a pass")
 
     def test_an_idle_topic_settles_by_default_and_is_freed_after_compaction_is_off(self):
         self.start().create_topic("t")

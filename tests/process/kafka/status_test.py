@@ -192,7 +192,7 @@ class Status(KafkaCase):
         self.kcat("-P", "-t", "orders", "-K", ":", "-H", "h=1", "-X", "linger.ms=500", given="a:1\nb:2\nc:3\n")
         self.cluster.cli("consume", "orders", "--group", "g", "--count", "2", "--reject")
         self.wait_until(lambda: self.get("/stats?topic=orders.dlq")["topics"][0]["committed"] == 2, "the dead letters")
-        self.cluster.cli("dlq", "replay", "orders")
+        self.cluster.cli("dlq", "replay", "orders", "--all-groups")
         self.assertEqual(sorted(self.read_topic("orders", "-o", "3", "-f", "%k %s %h\n").splitlines()), ["a 1 h=1", "b 2 h=1"])
 
     def test_the_dashboard(self):

@@ -3,7 +3,10 @@
 
 import json
 
-from kafka_case import BIN, KafkaCase, free_ports, main
+from kafka_case import BIN, KafkaCase, main
+
+# isort: split
+from local_broker import free_ports
 
 # Another spelling of 127.0.0.1. Unlike localhost, it never resolves to an IPv6 address.
 ALIAS = "127.1"

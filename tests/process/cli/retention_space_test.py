@@ -2,6 +2,7 @@
 """Limits and purges free their space on every node. usage: retention_space_test.py BIN [TEST...]"""
 
 import os
+import shutil
 import subprocess
 import sys
 import threading
@@ -92,15 +93,21 @@ class Heavy(Case):
         self.addCleanup(subprocess.run, ["umount", "-l", node.data], check=True)
         self.cluster.start()
         self.cli("topics", "create", "t", "--partitions", "4")
-        producer = self.background("produce", "t", stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        messages = self.cluster.root / "messages"
+        messages.write_bytes((b"x" * 100_000 + b"\n") * 1500)
+        producer = self.background("produce", "t", stdin=self.enterContext(messages.open("rb")), stderr=subprocess.DEVNULL)
+        wait_until(lambda: "topic_disk_share_used" in self.cluster.logs(), "the topic to use its share")
+        producer.kill()
+        wait_until(lambda: bytes_in(node.data / "topics/1") > 40 * MIB, "more than the limit in the segments")
+        # One topic stops above the reserve of 256 MiB, so another program takes the rest.
+        other = self.enterContext((node.data / "other").open("ab"))
 
         def fill():
-            producer.stdin.write((b"x" * 100_000 + b"\n") * 10)
-            producer.stdin.flush()
-            return "disk_full" in self.cluster.logs()
+            if (excess := shutil.disk_usage(node.data).free - 252 * MIB) > 0:
+                os.posix_fallocate(other.fileno(), os.fstat(other.fileno()).st_size, excess)
+            return self.cluster.logs().count(" disk_full ") > self.cluster.logs().count(" disk_has_space ")
 
         wait_until(fill, "a full disk")
-        producer.kill()
         self.cli("topics", "alter", "--yes", "t", "--max-size", "16MiB")
         self.wait_until_freed(20 * MIB)
         self.produce("t", 4)

@@ -20,6 +20,8 @@ std::uint32_t hash_of_name(std::string_view name) {
 
 void ObjectSweeper::run(Fiber& fiber) {
     const TierOptions& options = parts_.options();
+    // Apart from sweep_at_, because a sweep soon after an adoption still keeps what the removed lists need.
+    MonoTime repeat_at;
     while (parts_.pause(fiber, options.interval).ok()) {
         if (!ownership_.may_delete()) continue;
         auto ripe_count = static_cast<std::size_t>(
@@ -27,9 +29,11 @@ void ObjectSweeper::run(Fiber& fiber) {
                 return each.is_adopted && parts_.has_delay_passed(each.adopted_at_ms);
             }));
         if (ownership_.has_outlasted_delay()) ++ripe_count;
+        const MonoTime now = parts_.env.clock.now();
         if (ripe_count <= std::exchange(ripe_count_, ripe_count) &&
-            parts_.env.clock.now() < sweep_at_)
+            now < std::min(repeat_at, sweep_at_))
             continue;
+        if (now >= sweep_at_) sweep_at_ = NEVER;
         has_skipped_ = false;
         const Result<void> swept = sweep_all(fiber);
         if (swept.is(ErrorCode::CANCELLED)) return;
@@ -41,12 +45,12 @@ void ObjectSweeper::run(Fiber& fiber) {
             parts_.env.log.warn("objects_not_swept", {{"reason", swept.error().to_string()}});
             pause = std::min(pause, options.ownership_interval);
         }
-        sweep_at_ = deadline_after(parts_.env.clock, pause);
+        repeat_at = deadline_after(parts_.env.clock, pause);
     }
 }
 
 void ObjectSweeper::on_adopted() {
-    sweep_at_ = std::min(sweep_at_, deadline_after(parts_.env.clock, parts_.answer_time() * 2));
+    sweep_at_ = deadline_after(parts_.env.clock, parts_.answer_time() * 2);
 }
 
 Result<LostObjects> ObjectSweeper::count_adoptable(Fiber& fiber) {

@@ -35,9 +35,9 @@ class ArchiveFetcher final : public KafkaEpisode {
         const std::vector<ColdPartition> all = cold_partitions(state_);
         if (all.empty() || !faults_on()) return !faults_on();
         MORTAR_TRY(connect(fiber));
+        for (const ColdPartition& each : all)
+            if (each.topic == Archive::TOPIC) MORTAR_TRY(fetch_aborted(fiber, each));
         const ColdPartition& partition = all[rng_.below(all.size())];
-        if (partition.topic == Archive::TOPIC && rng_.one_in(2))
-            MORTAR_TRY(fetch_aborted(fiber, partition));
         if (rng_.one_in(4)) {
             MORTAR_TRY(search(fiber, partition));
         } else if (rng_.one_in(6)) {

@@ -32,8 +32,8 @@ std::string MemberReportChecker::Members::describe() const {
 MemberReportChecker::MemberReportChecker(Violations& violations, const WorldView& world,
                                          std::size_t founder_count)
     : Checker(MEMBER_REPORT_CHECKER, violations), world_(world) {
-    for (std::uint16_t id = 1; id <= founder_count; ++id)
-        members_.nodes.emplace_back(NodeId(id), Role::VOTER);
+    for (std::size_t id = 1; id <= founder_count; ++id)
+        members_.nodes.emplace_back(NodeId(static_cast<std::uint16_t>(id)), Role::VOTER);
 }
 
 void MemberReportChecker::on_accepted(const MembershipChange& change, std::uint32_t version) {

@@ -84,7 +84,8 @@ class SmallDisks(CacheCase):
         [follower] = self.start_with_small_disks(3, slice(2, 3))
         published = self.publish("t", 0, 40_000)
         self.wait_until(lambda: self.stored()["remote_bytes"] > 36 * MIB and follower.status()["object_store"]["local_bytes"] > 36 * MIB, "the uploads")
-        self.leave_free(follower, (3 * 256 - 2) * MIB)
+        # Three reserves are free only once at most 30 MiB are used, however much the journal still holds.
+        self.leave_free(follower, (3 * 256 + 30) * MIB - shutil.disk_usage(follower.data).used)
         self.wait_until(lambda: follower.status()["object_store"]["local_bytes"] < 36 * MIB, "room on the follower's disk")
         self.assertTrue(self.read_topic("t") == published)
 

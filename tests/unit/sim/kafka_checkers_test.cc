@@ -71,10 +71,12 @@ class KafkaCheckers : public ::testing::Test {
         respond<Produce>(conn, {{{"t", {{0, error}}}}});
     }
     void fetch(std::int64_t offset, std::int64_t high_watermark, std::optional<Batch> batch = {},
-               std::int64_t base_offset = 0, std::int16_t error = NO_ERROR) {
+               std::int64_t base_offset = 0, std::int16_t error = NO_ERROR,
+               std::int64_t start_offset = 0) {
         if (batch) batch->records.front().offset = base_offset;
-        const Fetch::Fetched fetched{0, error, high_watermark, high_watermark,
-                                     batch ? encode_batch(*batch) : ByteVector()};
+        Fetch::Fetched fetched{0, error, high_watermark, high_watermark,
+                               batch ? encode_batch(*batch) : ByteVector()};
+        fetched.start_offset = start_offset;
         respond<Fetch>(ask(Fetch{.bytes_max = 1000, .topics = {{"t", {{0, offset, 1000}}}}}),
                        {0, {{"t", {fetched}}}});
     }
@@ -208,6 +210,12 @@ TEST_F(KafkaCheckers, accept_an_unpacked_batch_with_gaps_only_for_a_fetch_inside
     fetch(0, 3, batch_of(0, {"a"}));
     store(sparse, 0);
     EXPECT_EQ(broken(), "a batch is fetched as it is stored");
+}
+
+TEST_F(KafkaCheckers, report_a_fetch_that_names_a_later_first_offset) {
+    produce(first, 0);
+    fetch(2, 2, {}, 0, NO_ERROR, 1);
+    EXPECT_EQ(broken(), "a fetch names the first offset that retention has kept");
 }
 
 TEST_F(KafkaCheckers, report_a_fetched_record_that_was_purged) {

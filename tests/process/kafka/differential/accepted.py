@@ -71,9 +71,7 @@ ACCEPTED = {
         *response(CLOSED, "ILLEGAL_SASL_STATE", "sasl", "no handshake, 1 *"),
         *error("ILLEGAL_SASL_STATE", OK, "sasl", "handshake without need, 1 *")],
     "Inspection": field("timestamp", EPOCH_MS, -1, "producers", "after *"),
-    "Leader epochs": [
-        *field("*/leader_epoch", 0, -1, "metadata", "*version 10", "operations"),
-        *field("*/leader_epoch", range(6, 11), -1, "offset_commits", "*")],
+    "Leader epochs": field("*/leader_epoch", range(6, 11), -1, "offset_commits", "*"),
     "Consumer heartbeats": [
         *error("GROUP_ID_NOT_FOUND", "UNKNOWN_MEMBER_ID", "consumer_invalid", "unknown group*"),
         *error("UNRELEASED_INSTANCE_ID", OK, "consumer_static", "a repeats its join")],
@@ -87,7 +85,7 @@ ACCEPTED = {
     "Share group members": error("GROUP_ID_NOT_FOUND", "UNKNOWN_MEMBER_ID", "share_invalid_members", "unknown group"),
     "Share sessions": [
         *error(UNEXPLAINED, OK, "share_sessions", "unknown topic"),
-        *field("partitions/0", ABSENT, OK, "share_sessions", "open again")],
+        *field("partitions/0/acknowledge_error", OK, "INVALID_RECORD_STATE", "share_sessions", "a record of the old session")],
     "Produce responses": [
         *field("append_time", range(EPOCH_MS - 50, EPOCH_MS + 1050), -1, "*", "*duplicate*", "* idempotent, repeat"),
         *field("log_start", 0, -1, "produce_invalid", "*"),

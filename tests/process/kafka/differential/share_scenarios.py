@@ -135,8 +135,11 @@ def share_sessions(s: Session) -> None:
     time.sleep(BACKOFF_S)
     b.take("after a disconnection")
     other.fetch("the session has gone with its connection")
-    b.fetch("open again", epoch=0)
     b.fetch("close by a fetch", (1, 1, ACCEPT), epoch=-1)
+    fill(group, batch(1))
+    b.take("open after a close", epoch=0)
+    b.fetch("open again", epoch=0)
+    b.fetch("a record of the old session", (3, 3, ACCEPT), epoch=-1)
     b.fetch("unknown topic", epoch=0, topics=[{"id": b"\1" * 16, "partitions": [{"index": 0}]}])
     b.fetch("unknown partition", epoch=0, index=7)
 

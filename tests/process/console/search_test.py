@@ -186,7 +186,7 @@ class Publish(SearchCase):
 
     def test_a_key_goes_where_each_client_puts_it(self):
         self.start_with_kafka()
-        self.client.create_topic("t", 7)
+        self.cli("topics", "create", "t", "--partitions", "7", "--set", "partitioner=any")
         keys = ["é" * count + tail for count in range(1, 9) for tail in ("", "x")]
         self.cli("produce", "t", "--from-json", given="".join(json.dumps({"key": key, "value": "native"}) + "\n" for key in keys))
         for name, options in ("java", ["-Xpartitioner=murmur2_random"]), ("librdkafka", []), ("sarama", ["-Xpartitioner=fnv1a_random"]):

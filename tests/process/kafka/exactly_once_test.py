@@ -42,7 +42,11 @@ class ExactlyOnce(ConfluentCase):
         self.send_offsets_to_a_dead_coordinator(lambda: None)
 
     def test_librdkafka_new_coordinator_and_a_handover(self):
-        self.send_offsets_to_a_dead_coordinator(lambda: self.cluster.cli("leader", "transfer"))
+        def hand_over():
+            self.wait_until(lambda: any(each["is_in_sync"] for each in self.cluster.leader().status()["followers"]), "a follower in sync")
+            self.cluster.cli("leader", "transfer")
+
+        self.send_offsets_to_a_dead_coordinator(hand_over)
 
     def send_offsets_to_a_dead_coordinator(self, disturb):
         """librdkafka has dropped the dead broker from its metadata, but still has it as the group's coordinator."""

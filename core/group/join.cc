@@ -145,8 +145,8 @@ void GroupCoordinator::reserve(const std::shared_ptr<LiveGroup>& group, MemberId
     group->reserved.insert(member_id);
     reservations_.push_back({group, member_id, deadline_after(env_.clock, RESERVATION_MAX)});
     reservation_timer_.arm(reservations_.front().until);
-    // The other members keep the partitions that the join has assigned to this one.
-    if (next_change(*group, metadata_.catalog()).ok()) queue_change(group);
+    // The join may have brought the assignment for the other members. They also keep the partitions that it has given to this one.
+    if (group->arriving.empty()) carry_out(group);
 }
 
 void GroupCoordinator::expire_reservations() {

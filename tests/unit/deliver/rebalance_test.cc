@@ -113,6 +113,27 @@ TEST(LateJoin, leaves_the_partitions_to_the_others_and_ends_unless_it_is_retried
     EXPECT_EQ(group.members.size(), 1u);
 }
 
+// Of the joins that wait together, only the last one brings an assignment.
+TEST(LateJoin, tells_the_others_of_the_assignment_that_it_brought) {
+    DeliveryBench bench(1);
+    Team team(bench);
+    bench.node().disk().faults().slow_files = {
+        .prefix = "metadata", .delay = milliseconds(100), .is_of_syncs_only = true};
+    const auto join_late = [&] {
+        auto& late = bench.connect();
+        late.sub("g", testing::TOPIC);
+        late.expire_sub();
+    };
+    join_late();
+    team.run_for(milliseconds(150));
+    const Member& waiting = team.add();
+    team.run_for(milliseconds(10));
+    join_late();
+    team.run_for(milliseconds(800));
+    ASSERT_EQ(team.group().members.size(), 3u);
+    EXPECT_EQ(waiting.owned.size(), 1u);
+}
+
 // While further joins are pending, the assignment that the late one brought is not corrected.
 TEST(LateJoin, takes_no_partition_from_a_member_while_others_join) {
     DeliveryBench bench(2);

@@ -20,7 +20,7 @@ std::uint32_t hash_of_name(std::string_view name) {
 
 void ObjectSweeper::run(Fiber& fiber) {
     const TierOptions& options = parts_.options();
-    // Apart from sweep_at_, because a sweep soon after an adoption still keeps what the removed lists need.
+    // Apart from adoption_sweep_at_, because a sweep soon after an adoption still keeps what the removed lists need.
     MonoTime repeat_at;
     while (parts_.pause(fiber, options.interval).ok()) {
         if (!ownership_.may_delete()) continue;
@@ -31,9 +31,9 @@ void ObjectSweeper::run(Fiber& fiber) {
         if (ownership_.has_outlasted_delay()) ++ripe_count;
         const MonoTime now = parts_.env.clock.now();
         if (ripe_count <= std::exchange(ripe_count_, ripe_count) &&
-            now < std::min(repeat_at, sweep_at_))
+            now < std::min(repeat_at, adoption_sweep_at_))
             continue;
-        if (now >= sweep_at_) sweep_at_ = NEVER;
+        if (now >= adoption_sweep_at_) adoption_sweep_at_ = NEVER;
         has_skipped_ = false;
         const Result<void> swept = sweep_all(fiber);
         if (swept.is(ErrorCode::CANCELLED)) return;
@@ -50,7 +50,7 @@ void ObjectSweeper::run(Fiber& fiber) {
 }
 
 void ObjectSweeper::on_adopted() {
-    sweep_at_ = deadline_after(parts_.env.clock, parts_.answer_time() * 2);
+    adoption_sweep_at_ = deadline_after(parts_.env.clock, parts_.answer_time() * 2);
 }
 
 Result<LostObjects> ObjectSweeper::count_adoptable(Fiber& fiber) {

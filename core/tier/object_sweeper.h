@@ -51,7 +51,7 @@ class ObjectSweeper {
     const UploadSerials& serials_;
     std::size_t ripe_count_ =
         0;  // of the directories whose deletion delay the last sweep had seen end
-    MonoTime sweep_at_;
+    MonoTime adoption_sweep_at_;
     bool has_skipped_ = false;  // an index that could not be read
 };
 

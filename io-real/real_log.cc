@@ -4,9 +4,16 @@
 #include <spdlog/async_logger.h>
 #include <spdlog/details/thread_pool.h>
 #include <spdlog/pattern_formatter.h>
+#include <spdlog/sinks/sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+
 #include "core/base/utf8.h"
+#include "core/env/audit_event.h"
 #include "io-real/threads.h"
 
 namespace mortar {
@@ -36,9 +43,58 @@ bool needs_quotes(std::string_view value) {
 
 }  // namespace
 
+// Follows the sink of stderr, and so lets the loop wait until the writer's thread has written what is queued. The loop cannot write
+// by itself, because a pipe, a terminal or a file system may block it for any time.
+class WrittenLines final : public spdlog::sinks::sink {
+  public:
+    void await(std::uint64_t count) {
+        std::unique_lock lock(mutex_);
+        if (stalled_at_ == count_) return;
+        const Steady::time_point began = Steady::now();
+        if (began - period_start_ >= PERIOD) {
+            period_start_ = began;
+            patience_ = PATIENCE;
+        }
+        if (patience_ <= Steady::duration::zero()) return;
+        const std::uint64_t before = count_;
+        changed_.wait_until(lock, began + patience_, [&] { return count_ >= count; });
+        const Steady::duration waited = Steady::now() - began;
+        if (count_ < count && count_ == before) stalled_at_ = count_;
+        if (count_ < count || waited > PROMPT_WAIT) patience_ -= waited;
+    }
+
+    void log(const spdlog::details::log_msg&) override {
+        {
+            const std::lock_guard lock(mutex_);
+            ++count_;
+        }
+        changed_.notify_one();
+    }
+    void flush() override {}
+    void set_pattern(const std::string&) override {}
+    void set_formatter(std::unique_ptr<spdlog::formatter>) override {}
+
+  private:
+    using Steady = std::chrono::steady_clock;
+    // A slow destination gets PATIENCE in each PERIOD, and one that has stopped gets it once.
+    static constexpr std::chrono::seconds PERIOD{1};
+    static constexpr std::chrono::milliseconds PATIENCE{50};
+    // Such waits do not count, so that a request with thousands of changes cannot use up the patience.
+    static constexpr std::chrono::milliseconds PROMPT_WAIT{1};
+
+    std::mutex mutex_;
+    std::condition_variable changed_;
+    std::uint64_t count_ = 0;
+    std::optional<std::uint64_t> stalled_at_;
+    Steady::time_point period_start_;
+    Steady::duration patience_ = PATIENCE;
+};
+
 struct RealLog::Writer {
     std::shared_ptr<spdlog::details::thread_pool> pool;
     std::shared_ptr<spdlog::async_logger> logger;
+    std::shared_ptr<WrittenLines> written = std::make_shared<WrittenLines>();
+    std::uint64_t queued_count = 0;
 };
 
 RealLog::RealLog(const Clock& clock, LogLevel level)
@@ -46,8 +102,10 @@ RealLog::RealLog(const Clock& clock, LogLevel level)
     const SignalsBlocked blocked;
     writer_->pool = std::make_shared<spdlog::details::thread_pool>(LINES_QUEUED_MAX, 1);
     writer_->logger = std::make_shared<spdlog::async_logger>(
-        "mortarmq", std::make_shared<spdlog::sinks::stderr_sink_mt>(), writer_->pool,
-        spdlog::async_overflow_policy::overrun_oldest);
+        "mortarmq",
+        spdlog::sinks_init_list{std::make_shared<spdlog::sinks::stderr_sink_mt>(),
+                                writer_->written},
+        writer_->pool, spdlog::async_overflow_policy::overrun_oldest);
     writer_->logger->set_level(spdlog::level::trace);
     writer_->logger->flush_on(spdlog::level::trace);
     writer_->logger->set_formatter(std::make_unique<spdlog::pattern_formatter>(
@@ -69,6 +127,8 @@ void RealLog::write(LogLevel level, std::string_view event,
 
 void RealLog::record(std::string_view event, std::initializer_list<LogField> fields) {
     queue(LogLevel::INFO, event, fields, 0);
+    if (event == AUDIT_EVENT)
+        writer_->written->await(writer_->queued_count - writer_->pool->overrun_counter());
 }
 
 void RealLog::queue(LogLevel level, std::string_view event, std::initializer_list<LogField> fields,
@@ -81,6 +141,7 @@ void RealLog::queue(LogLevel level, std::string_view event, std::initializer_lis
     if (const std::size_t dropped = writer_->pool->overrun_counter(); dropped > 0)
         line += fmt::format(" lines_dropped={}", dropped);
     writer_->logger->log(spdlog::level::info, line);
+    ++writer_->queued_count;
 }
 
 void RealLog::note_trouble(LogLevel level, std::string_view event) {

@@ -3,7 +3,7 @@
 // event; values are
 //         quoted when they are empty or hold blanks, quotes, `=` or control characters, so a line
 //         splits again. A thread writes; when stderr is stuck the oldest lines fall out rather than
-//         the loop waiting.
+//         the loop waiting. The loop waits only for an audit line, and only for a bounded time.
 // Bound:  LINES_PER_SECOND an event name; the next line that passes says suppressed=N. Records of changes have no such bound.
 // Source: issue 2 (log format), style (spdlog hangs on env/log.h here).
 #pragma once

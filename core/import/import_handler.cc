@@ -40,7 +40,9 @@ bool may_import(const Caller& caller, std::string_view topic) {
 }
 
 Result<ByteVector> audited(const Caller& caller, std::string_view action, std::string_view name,
-                           const Result<void>& done) {
+                           const std::function<Result<void>()>& change) {
+    caller.audit_start(action, name);
+    const Result<void> done = change();
     caller.audit(action, name, done.ok() ? nullptr : &done.error());
     MORTAR_TRY(done);
     return ByteVector();
@@ -128,7 +130,8 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
     MORTAR_TRY(check_topic_name(request.topic, false));
     MORTAR_TRY(caller.require(may_import(caller, request.topic), "import into", request.topic));
     const char* action = request.topic_id == TopicId(0) ? "create mirror" : "alter mirror";
-    MORTAR_TRY(audited(caller, action, request.topic, mirrors_.declare(fiber, request)));
+    MORTAR_TRY(
+        audited(caller, action, request.topic, [&] { return mirrors_.declare(fiber, request); }));
     return handle(fiber, caller, wire::DescribeMirror{request.topic});
 }
 
@@ -211,7 +214,7 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::TrimMirror& request) {
     const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
-    return audited(caller, "trim mirror", name, mirrors_.trim(fiber, request));
+    return audited(caller, "trim mirror", name, [&] { return mirrors_.trim(fiber, request); });
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
@@ -242,7 +245,7 @@ Result<ByteVector> ImportHandler::set_offsets(Fiber& fiber, Caller& caller, cons
         return {};
     };
     return audited(caller, "import Kafka offsets", name,
-                   parts_.groups.import_offsets(fiber, group));
+                   [&] { return parts_.groups.import_offsets(fiber, group); });
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
@@ -301,7 +304,7 @@ Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
         return {};
     };
     return audited(caller, "delete imported Kafka offsets", request.group,
-                   parts_.groups.import_offsets(fiber, group));
+                   [&] { return parts_.groups.import_offsets(fiber, group); });
 }
 
 Result<void> ImportHandler::check_offset(const wire::MirrorOffset& offset) {
@@ -318,20 +321,21 @@ Result<void> ImportHandler::check_offset(const wire::MirrorOffset& offset) {
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::StopMirror& request) {
     const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
-    return audited(caller, "stop mirror", name, mirrors_.stop(fiber, request));
+    return audited(caller, "stop mirror", name, [&] { return mirrors_.stop(fiber, request); });
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::PromoteMirror& request) {
     const std::string name = MORTAR_TRY(authorize(caller, request.topic_id));
-    return audited(caller, "promote mirror", name, mirrors_.promote(fiber, request, false));
+    return audited(caller, "promote mirror", name,
+                   [&] { return mirrors_.promote(fiber, request, false); });
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,
                                          const wire::RehearsePromotion& request) {
     const std::string name = MORTAR_TRY(authorize(caller, request.promotion.topic_id));
     return audited(caller, "promote mirror for a rehearsal", name,
-                   mirrors_.promote(fiber, request.promotion, true));
+                   [&] { return mirrors_.promote(fiber, request.promotion, true); });
 }
 
 Result<ByteVector> ImportHandler::handle(Fiber& fiber, Caller& caller,

@@ -24,6 +24,8 @@ Acl acl_from(const wire::ImportedAcl& given) {
 
 Result<void> add_acls(Fiber& fiber, MetadataLog& metadata, Caller& caller,
                       std::span<const Acl> acls) {
+    for (const Acl& acl : acls)
+        caller.audit_start("create ACL", acl.to_string());
     const Result<MutationId> added =
         metadata.propose(fiber, AclsChanged{false, {acls.begin(), acls.end()}});
     for (const Acl& acl : acls)

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "core/env/audit_event.h"
 #include "core/meta/catalog.h"
 
 namespace mortar {
@@ -58,6 +59,14 @@ Error Caller::deny(std::string_view action, const std::string& logged, const std
                                                      (shown.empty() ? "" : " ") + shown);
 }
 
+void Caller::audit_start(std::string_view action, std::string_view name) const {
+    log_audit(action, name, "started");
+}
+
+void Caller::audit_start(TopicAction action, std::string_view topic) const {
+    audit_start(action_name(action), topic);
+}
+
 void Caller::audit(std::string_view action, std::string_view name, const Error* refusal) const {
     const bool is_unknown =
         refusal != nullptr && error_info(refusal->code).outcome == ErrorOutcome::UNKNOWN;
@@ -69,12 +78,12 @@ void Caller::audit(TopicAction action, std::string_view topic, const Error* refu
 }
 
 void Caller::log_audit(std::string_view action, std::string_view name, const char* outcome) const {
-    env_.log.record("audit", {{"token", identity_.token_name},
-                              {"peer", identity_.peer},
-                              {"action", std::string(action)},
-                              {"name", std::string(name.substr(0, GROUP_NAME_BYTES_MAX))},
-                              {"outcome", outcome},
-                              {"client", identity_.client_name}});
+    env_.log.record(AUDIT_EVENT, {{"token", identity_.token_name},
+                                  {"peer", identity_.peer},
+                                  {"action", std::string(action)},
+                                  {"name", std::string(name.substr(0, GROUP_NAME_BYTES_MAX))},
+                                  {"outcome", outcome},
+                                  {"client", identity_.client_name}});
 }
 
 }  // namespace mortar

@@ -35,15 +35,19 @@ class Caller {
     Result<void> require(TopicAction action, std::string_view topic);
     Result<void> check_administrator(std::string_view action);
 
+    // After the check of its rights, and before the change can have any effect. The node may not live to log the outcome.
+    void audit_start(std::string_view action, std::string_view name) const;
+    void audit_start(TopicAction action, std::string_view topic) const;
     // refusal: null if the request succeeded.
     void audit(std::string_view action, std::string_view name, const Error* refusal) const;
     void audit(TopicAction action, std::string_view topic, const Error* refusal) const;
 
   protected:
     Error deny(std::string_view action, const std::string& logged, const std::string& shown);
-    void log_audit(std::string_view action, std::string_view name, const char* outcome) const;
 
   private:
+    void log_audit(std::string_view action, std::string_view name, const char* outcome) const;
+
     Env& env_;
     Identity identity_;
     MonoTime quiet_until_;

@@ -87,6 +87,7 @@ Result<void> GroupDirectory::seek(Fiber& fiber, GroupKind kind, Caller& caller,
     if (topic == nullptr || !group.used_topics.contains(topic->name))
         return make_error(ErrorCode::GROUP_EXISTS_MISMATCH, "the group does not read that topic");
     MORTAR_TRY(caller.require(may_use(caller.permissions(), group), action, name));
+    caller.audit_start(action, name);
     Result<void> moved = MORTAR_TRY(provider_of(kind))->seek(fiber, group, target);
     caller.audit(action, name, moved.ok() ? nullptr : &moved.error());
     return moved;
@@ -108,6 +109,7 @@ Result<void> GroupDirectory::remove(Fiber& fiber, GroupKind kind, Caller& caller
     const char* action = kind == GroupKind::KAFKA ? "delete Kafka group" : "delete group";
     const GroupReport group = MORTAR_TRY(describe(fiber, kind, &caller, name));
     MORTAR_TRY(caller.require(may_remove(caller.permissions(), group), action, name));
+    caller.audit_start(action, name);
     Result<void> removed = MORTAR_TRY(provider_of(kind))->remove(fiber, group);
     caller.audit(action, name, removed.ok() ? nullptr : &removed.error());
     return removed;

@@ -9,6 +9,8 @@
 namespace mortar {
 namespace {
 
+constexpr const char* CONFIGURE_NATIVE_GROUP = "configure group";
+
 const ConsumerGroup* find_native_group(const Catalog& catalog, std::string_view name) {
     const ConsumerGroup* group = catalog.find_group(name);
     return group == nullptr || group->is_share_queue() ? nullptr : group;
@@ -77,11 +79,14 @@ Result<void> GroupSettingsAdmin::apply(Fiber& fiber, const GroupConfiguration& c
 Result<void> GroupSettingsAdmin::configure(Fiber& fiber, Caller& caller, GroupConfiguration change,
                                            TopicId topic_id) {
     const bool is_kafka = change.kind == GroupKind::KAFKA;
-    if (is_kafka) MORTAR_TRY(check_group_change(caller, metadata_.catalog(), defaults_, change));
+    const char* action = is_kafka ? "configure Kafka group" : CONFIGURE_NATIVE_GROUP;
+    if (is_kafka) {
+        MORTAR_TRY(check_group_change(caller, metadata_.catalog(), defaults_, change));
+        caller.audit_start(action, change.name);
+    }
     Result<void> done =
         is_kafka ? apply(fiber, change) : configure_native(fiber, caller, change, topic_id);
-    caller.audit(is_kafka ? "configure Kafka group" : "configure group", change.name,
-                 done.ok() ? nullptr : &done.error());
+    caller.audit(action, change.name, done.ok() ? nullptr : &done.error());
     return done;
 }
 
@@ -96,7 +101,8 @@ Result<void> GroupSettingsAdmin::configure_native(Fiber& fiber, Caller& caller,
         const Permissions* rights = caller.permissions();
         MORTAR_TRY(caller.require(rights == nullptr || (rights->covers_group(change.name) &&
                                                         rights->may_administer(topic->name)),
-                                  "configure group", change.name));
+                                  CONFIGURE_NATIVE_GROUP, change.name));
+        caller.audit_start(CONFIGURE_NATIVE_GROUP, change.name);
         if (group == nullptr) return plan_group_creation(*topic, change, defaults_);
         if (topic_id != TopicId() && topic_id != group->topic_id)
             return make_error(ErrorCode::GROUP_EXISTS_MISMATCH,

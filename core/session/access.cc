@@ -200,7 +200,14 @@ void Access::audit_replay(TopicId topic_id) {
     const Topic* topic = catalog().find_topic(topic_id);
     if (topic == nullptr) return;
     replayed_.insert(topic_id);
-    log_audit("replay dead letters", topic->name, "started");
+    audit_start("replay dead letters", topic->name);
+}
+
+void Access::audit_start(const DeclareRequest& request) const {
+    if (const std::optional<TopicAction> change = topic_action(request))
+        return audit_start(*change, request.name);
+    const std::string_view action = destructive_action(request);
+    if (!action.empty()) audit_start(action, audited_name(request));
 }
 
 void Access::audit(const DeclareRequest& request, const Error* refusal) const {

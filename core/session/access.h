@@ -34,6 +34,8 @@ class Access : public ConnectedCaller {
     Result<void> check(const QueryRequest& query);
     using Caller::require;
 
+    using Caller::audit_start;
+    void audit_start(const DeclareRequest& request) const;
     using Caller::audit;
     void audit(const DeclareRequest& request, const Error* refusal) const;
     // Logs the first of a series of replays to one topic.

@@ -28,6 +28,12 @@ bool suspends(Op op, ByteSpan payload) {
     return beat.ok() && beat->state != wire::HeartbeatState::ACTIVE;
 }
 
+// Applications declare their topics at every start, which changes nothing if they exist.
+bool creates_topic(const DeclareRequest& request, const Catalog& catalog) {
+    return !request.manage && (request.flags & wire::DECLARE_FLAGS_DEFINED) == 0 &&
+           request.may_create && catalog.find_topic(request.name) == nullptr;
+}
+
 // Decodes, then hands message and reply on; what does not decode, or may not be served now, is answered.
 template <class T, class Handler>
 void with(const Result<T>& message, const Result<void>& allowed, Reply& reply,
@@ -341,6 +347,9 @@ void Dispatch::start_declare(const wire::Declare& declare, Reply reply) {
         [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) mutable {
             const Result<void> may = access_->check(request);
             if (!may.ok()) return r.error(may.error());
+            access_->audit_start(request);
+            if (creates_topic(request, serving.metadata.catalog()))
+                access_->audit_start(TopicAction::CREATE, request.name);
             Result<wire::DeclareResult> result = serving.declare.handle(fiber, request);
             if (result.ok() && request.watches) watched_.set(watch_bit(result->topic_id));
             if (result.ok() && result->managed)
@@ -373,11 +382,12 @@ void Dispatch::start_query(QueryRequest query, Reply reply) {
         const Result<void> may = access_->check(query);
         if (!may.ok()) return r.error(may.error());
         const auto serve = [&](const QueryRequest& request, Reply response) {
+            const auto* seek = std::get_if<wire::Seek>(&request);
+            if (seek != nullptr) access_->audit_start("move group", seek->group);
             const Result<void> served =
                 serving.queries->handle(fiber, request, arrived_at, std::move(response),
                                         access_->permissions(), topic_ids_);
-            if (const auto* seek = std::get_if<wire::Seek>(&request))
-                access_->audit("move group", seek->group, refusal_of(served));
+            if (seek != nullptr) access_->audit("move group", seek->group, refusal_of(served));
         };
         const auto* read = std::get_if<wire::Read>(&query);
         if (read == nullptr) return serve(query, std::move(r));
@@ -390,12 +400,12 @@ void Dispatch::start_token(wire::TokenRequest request, Reply reply) {
           [this, request = std::move(request)](Fiber& fiber, Serving& serving, Reply r) {
               const Result<void> may = access_->check_administrator("manage tokens");
               if (!may.ok()) return r.error(may.error());
+              const bool is_change = request.action != wire::TokenAction::LIST;
+              const char* action =
+                  request.action == wire::TokenAction::CREATE ? "create token" : "revoke token";
+              if (is_change) access_->audit_start(action, request.name);
               Result<wire::TokenList> list = serve_token_request(fiber, serving.metadata, request);
-              if (request.action != wire::TokenAction::LIST) {
-                  const bool creates = request.action == wire::TokenAction::CREATE;
-                  access_->audit(creates ? "create token" : "revoke token", request.name,
-                                 refusal_of(list));
-              }
+              if (is_change) access_->audit(action, request.name, refusal_of(list));
               if (!list.ok()) return respond(r, Result<ByteVector>(list.error()));
               list->admits_anonymous = admits_anonymous(context_.auth);
               r.ok(wire::encode_result(*list));

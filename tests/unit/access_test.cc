@@ -143,7 +143,8 @@ TEST_F(Tokens, every_operation_needs_its_permission) {
     });
     EXPECT_GT(count_lines("request_denied token=case0"), 0u);
     EXPECT_EQ(count_lines("audit token=case0"), 0u);
-    EXPECT_EQ(count_lines("audit token=case7"), 6u);
+    // The start and the outcome of six changes.
+    EXPECT_EQ(count_lines("audit token=case7"), 12u);
     EXPECT_GT(count_lines("audit token=file:9f86d081"), 0u);
 }
 

@@ -54,7 +54,7 @@ class Quick(MemberCase):
         added = [start_new_node(self.cluster) for _ in range(3)]
         self.cli(*change_arguments(added, [first]), says="the removed nodes can be destroyed")
         self.assertEqual(self.roles(), {2: "voter", 3: "voter", 4: "voter"})
-        self.assertIn("action=\"change the members\" name=\"add 2 at ", first.log.read_text())
+        self.assertRegex(first.log.read_text(), 'action="change the members" name="add 2 at .* outcome=(done|unknown)')
         wait_until(lambda: "has been removed" in str(first.status()["trouble"]), "the removed node to say so")
         all_addresses, self.cluster.addresses = self.cluster.addresses, first.client
         self.publish("b")

@@ -297,8 +297,8 @@ class Pages(BrowserCase):
         self.act("Change retention…", "Change retention", age=2, size=5, **{"size-unit": "MiB"})
         self.assertIn("2 d, 5 MiB", self.outcome())
         self.assertEqual(self.topic("t")["retention"]["max_bytes"], 5 << 20)
-        for action in "replay dead letters", "move group", "purge topic", "alter topic":
-            self.assertEqual(sum("ops" in line and "console" in line for line in self.audited(action)), 1, action)
+        for action, outcome in ("replay dead letters", "started"), ("move group", "done"), ("purge topic", "done"), ("alter topic", "done"):
+            self.assertEqual(sum("ops" in line and "console" in line for line in self.audited(action, outcome)), 1, action)
 
     def test_a_topic_with_a_long_id(self):
         self.prepare(1, admin_console=True)

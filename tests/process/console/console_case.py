@@ -57,10 +57,10 @@ class ConsoleCase(ClusterCase):
     def values(self, topic):
         return [message.value for message in self.stored(topic)]
 
-    def audited(self, action):
-        """Waits for the first line, because a thread of its own writes the log after the response."""
+    def audited(self, action, outcome="done"):
+        """Waits for the first line, because a slow log does not hold up the response."""
         def lines():
-            return [line for line in self.cluster.logs().splitlines() if "audit" in line and action in line]
+            return [line for line in self.cluster.logs().splitlines() if "audit" in line and action in line and f"outcome={outcome}" in line]
 
         wait_until(lines, f"the audit log has '{action}'")
         return lines()

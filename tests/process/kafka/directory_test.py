@@ -69,7 +69,7 @@ class Cli(DirectoryCase):
         for command, token in (seek, stranger), (delete, stranger), (delete, reader), (delete, self.token("monitor", "--monitor")):
             self.cli(*command, token=token, code=4, says="may not")
         self.cli(*seek, token=reader)
-        self.wait_until(lambda: "move Kafka group" in self.cluster.logs(), "the audit line")
+        self.wait_until(lambda: any("move Kafka group" in line and "outcome=done" in line for line in self.cluster.logs().splitlines()), "the audit line")
         self.join(self.connect(), "billing", "orders")
         for command in seek, delete:
             self.cli(*command, code=4, says="stop them first")

@@ -32,7 +32,8 @@ class GroupSettings(RightsCase):
         follower = next(node for node in self.cluster.nodes if node is not leader)
         client = self.as_token(self.token("ops", "--administer", "*"), follower)
         self.wait_until(lambda: alter(client, "a b", {LIMIT: "3"}) == "NONE", "the change")
-        self.wait_until(lambda: any("configure Kafka group" in line and "ops" in line for line in self.cluster.logs().splitlines()), "the audit line")
+        self.wait_until(lambda: any("configure Kafka group" in line and "ops" in line and "outcome=done" in line
+                                    for line in self.cluster.logs().splitlines()), "the audit line")
         leader.kill()
         self.wait_until(lambda: own_settings(client, "a b") == {LIMIT: "3"}, "the settings after the failover")
         self.assertIn(f"{LIMIT}\t3\tgroup\ttrue\n", self.cli("groups", "settings", "a b", "--kafka"))

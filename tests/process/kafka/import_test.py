@@ -145,7 +145,7 @@ class Operation(OperationCase):
 
     def wait_for_audit(self, *actions):
         for action in actions:
-            self.wait_until(lambda action=action: re.search(f"audit.*{action}", self.cluster.logs()), action)
+            self.wait_until(lambda action=action: re.search(f"audit.*{action}.* outcome=done", self.cluster.logs()), action)
 
 
 class Program(MigrationCase):

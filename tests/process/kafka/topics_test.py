@@ -190,7 +190,7 @@ class Cluster(Case):
         [listed] = shop.call("Metadata", topics=["shop"], topic_operations=True)["topics"]
         self.assertEqual((listed["id"], listed["operations"]), (created[0]["id"], sum(1 << bit for bit in (5, 6, 7, 8, 10, 11))))
         self.assertEqual(shop.call("DeleteTopics", 3, topics=["shop"])["topics"][0]["error"], "NONE")
-        self.wait_until(lambda: "delete topic" in follower.log.read_text(), "the audit line")
+        self.wait_until(lambda: 'action="delete topic" name=shop outcome=done' in follower.log.read_text(), "the audit line")
         for api in ("DescribeLogDirs", "DescribeQuorum", "ElectLeaders", "ListPartitionReassignments"):
             self.assertEqual(shop.call(api)["error"], "CLUSTER_AUTHORIZATION_FAILED", api)
         producers = shop.call("DescribeProducers", topics=[{"name": "shop", "partitions": [0]}])

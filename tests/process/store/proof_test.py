@@ -119,7 +119,8 @@ class Needs(StoreCase):
         token = self.cli("tokens", "create", "shop", "--administer", "t").strip()
         self.cli("cluster", "adopt-objects", token=token, code=4, says="token shop may not adopt objects")
         self.cli("cluster", "adopt-objects", "--accept-loss", "--yes")
-        wait_until(lambda: 'action="accept the loss of objects"' in self.cluster.logs(), "the audit line")
+        wait_until(lambda: any('action="accept the loss of objects"' in line and "outcome=done" in line
+                               for line in self.cluster.logs().splitlines()), "the audit line")
 
     def test_a_full_store_can_be_emptied(self):
         self.start_with_mock()

@@ -1,7 +1,11 @@
 #include "io-real/real_log.h"
 
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
+#include <array>
+#include <chrono>
 #include <set>
 #include <string>
 
@@ -11,6 +15,36 @@
 
 namespace mortar::real_log_test {
 namespace {
+
+// While it lives, stderr is a pipe that only read_all empties.
+class StderrPipe {
+  public:
+    StderrPipe() : saved_(::dup(STDERR_FILENO)) {
+        EXPECT_EQ(::pipe(ends_.data()), 0);
+        EXPECT_EQ(::fcntl(ends_[0], F_SETFL, O_NONBLOCK), 0);
+        EXPECT_EQ(::dup2(ends_[1], STDERR_FILENO), STDERR_FILENO);
+    }
+    ~StderrPipe() {
+        ::dup2(saved_, STDERR_FILENO);
+        for (const int fd : {saved_, ends_[0], ends_[1]})
+            ::close(fd);
+    }
+
+    std::size_t capacity() const {
+        return static_cast<std::size_t>(::fcntl(ends_[0], F_GETPIPE_SZ));
+    }
+    std::string read_all() const {
+        std::string text;
+        std::array<char, 1024> part{};
+        for (ssize_t count = 0; (count = ::read(ends_[0], part.data(), part.size())) > 0;)
+            text.append(part.data(), static_cast<std::size_t>(count));
+        return text;
+    }
+
+  private:
+    int saved_;
+    std::array<int, 2> ends_{};
+};
 
 TEST(RealLog, quotes_values_so_that_a_line_splits_again) {
     std::string line;
@@ -46,6 +80,36 @@ TEST(RealLog, leaves_out_no_record_of_a_change) {
     const std::string text = ::testing::internal::GetCapturedStderr();
     EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 300);
     EXPECT_TRUE(text.ends_with("Z info audit i=299\n"));
+}
+
+TEST(RealLog, returns_from_an_audit_line_only_when_it_is_written_or_overdue) {
+    const testing::ManualClock clock;
+    const StderrPipe pipe;
+    for (int i = 0; i < 100; ++i) {
+        RealLog log(clock, LogLevel::ERROR);
+        const auto began = std::chrono::steady_clock::now();
+        log.record("audit", {{"i", std::to_string(i)}});
+        const bool is_overdue =
+            std::chrono::steady_clock::now() - began >= std::chrono::milliseconds(50);
+        const std::string text = pipe.read_all();
+        EXPECT_TRUE(is_overdue || text.ends_with("info audit i=" + std::to_string(i) + "\n")) << i;
+    }
+}
+
+TEST(RealLog, does_not_wait_for_each_audit_line_while_stderr_is_stuck) {
+    constexpr int LINE_COUNT = 1000;
+    const testing::ManualClock clock;
+    const StderrPipe pipe;
+    RealLog log(clock, LogLevel::ERROR);
+    log.record("filler", {{"text", std::string(pipe.capacity(), 'x')}});
+    const auto began = std::chrono::steady_clock::now();
+    for (int i = 0; i < LINE_COUNT; ++i)
+        log.record("audit", {{"i", std::to_string(i)}});
+    EXPECT_LT(std::chrono::steady_clock::now() - began, std::chrono::seconds(5));
+    std::string text;
+    while (!text.ends_with("info audit i=999\n"))
+        text += pipe.read_all();
+    EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 1 + LINE_COUNT);
 }
 
 TEST(RealLog, writes_time_level_event_and_fields_and_limits_each_event) {

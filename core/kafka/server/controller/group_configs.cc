@@ -52,6 +52,7 @@ Status alter_group_settings(Call& call, const AlterConfigsRequest& request,
                                                     group_defaults_of(call.node.config), change);
     if (!checked.ok()) return group_change_status(checked.error());
     if (request.validate_only) return {};
+    call.access.audit_start("configure Kafka group", change.name);
     const Result<CallOutcome> changed =
         call.node.controller.change(call.fiber, call.requester, change);
     call.access.audit("configure Kafka group", change.name,

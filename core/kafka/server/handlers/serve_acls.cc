@@ -79,11 +79,13 @@ bool filter_selects(const AclFilter& filter, const Acl& acl) {
 using AclOutcomes = std::map<Acl, Status, AclTable::Order>;
 
 Status commit_acl_batch(Call& call, const AclsChanged& batch) {
+    const char* action = batch.is_removal ? "delete ACL" : "create ACL";
+    for (const Acl& acl : batch.acls)
+        call.access.audit_start(action, acl.to_string());
     const Result<CallOutcome> changed =
         call.node.controller.change(call.fiber, call.requester, batch);
     for (const Acl& acl : batch.acls)
-        call.access.audit(batch.is_removal ? "delete ACL" : "create ACL", acl.to_string(),
-                          changed.ok() ? nullptr : &changed.error());
+        call.access.audit(action, acl.to_string(), changed.ok() ? nullptr : &changed.error());
     return changed.ok() ? Status() : acl_status(changed.error());
 }
 

@@ -53,6 +53,7 @@ std::vector<TopicSummary> visible_topics(const Call& call) {
 }
 
 FoundTopic create_by_use(Call& call, std::string_view name, const std::string& native_name) {
+    call.access.audit_start(TopicAction::CREATE, native_name);
     const Result<bool> created =
         call.node.controller.create_topic(call.fiber, call.requester, native_name);
     if (created.ok()) {

@@ -101,6 +101,7 @@ Status alter_settings(Call& call, const AlterConfigsRequest& request,
     if (!preview.ok()) return controller_status(preview.error());
     if (request.validate_only) return {};
     const ControllerCall change = TopicConfiguration{topic.topic_id, std::move(changes)};
+    call.access.audit_start(TopicAction::ALTER, topic.native_name);
     const Result<CallOutcome> altered =
         call.node.controller.change(call.fiber, call.requester, change);
     call.access.audit(TopicAction::ALTER, topic.native_name,

@@ -65,6 +65,7 @@ Code delete_share_group(Call& call, std::string_view name) {
             !call.require(Right::DELETE, catalog.find_topic(queue->topic_id)->name))
             return Code::GROUP_AUTHORIZATION_FAILED;
     }
+    call.access.audit_start("delete Kafka group", name);
     const Result<void> deleted =
         call.node.terms.current()->share_queues->remove_group(call.fiber, std::string(name));
     if (deleted.is(ErrorCode::GROUP_EXISTS_MISMATCH)) return Code::NON_EMPTY_GROUP;
@@ -86,6 +87,7 @@ Code delete_group(Call& call, std::string_view name) {
                 return Code::GROUP_AUTHORIZATION_FAILED;
         }
     }
+    call.access.audit_start("delete Kafka group", name);
     const Code deleted = coordinator->offsets().delete_group(call.fiber, name);
     if (deleted == Code::NONE) call.access.audit("delete Kafka group", name, nullptr);
     return deleted;

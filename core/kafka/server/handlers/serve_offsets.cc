@@ -376,6 +376,7 @@ OffsetDeleteResponse serve(Call& call, const OffsetDeleteRequest& request) {
                 if (refusal == Code::NONE) keys.push_back(topic.key(index));
             }
         }
+        if (!keys.empty()) call.access.audit_start("delete Kafka offsets", request.group);
         code = coordinator->offsets().delete_offsets(call.fiber, request.group, keys);
         if (code == Code::NONE && !keys.empty())
             call.access.audit("delete Kafka offsets", request.group, nullptr);

@@ -196,6 +196,7 @@ Result<void> purge_before(Call& call, Term& term, const FoundTopic& topic,
         Sequence& last = through[topic.key(position.index).partition.value];
         last = std::max(last, Sequence(static_cast<std::uint64_t>(position.offset)));
     }
+    call.access.audit_start(TopicAction::PURGE, topic.native_name);
     MORTAR_TRY(
         term.topics.purge(call.fiber, topic.topic_id, false, through, PurgeKind::DELETE_RECORDS));
     return {};

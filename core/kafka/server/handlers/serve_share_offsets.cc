@@ -180,6 +180,7 @@ TopicResult<AlterShareGroupOffsetsResponse::Partition> move_share_topic(
     }
     if (positions.empty()) return result;
     const bool was_empty = term.share_queues->check_empty(group).ok();
+    call.access.audit_start("move Kafka group", group);
     const Result<void> moved =
         term.share_queues->move(call.fiber, group, topic.topic_id, positions);
     call.access.audit("move Kafka group", group, moved.ok() ? nullptr : &moved.error());
@@ -202,6 +203,7 @@ DeleteShareGroupOffsetsResponse::Topic delete_share_topic(const Call& call, Term
                 {},
                 {Code::UNKNOWN_TOPIC_OR_PARTITION, "the group has no offsets in this topic"}};
     const bool was_empty = term.share_queues->check_empty(group).ok();
+    call.access.audit_start("delete offsets of Kafka group", group);
     const Result<void> deleted = term.share_queues->remove(call.fiber, group, topic.topic_id);
     call.access.audit("delete offsets of Kafka group", group,
                       deleted.ok() ? nullptr : &deleted.error());

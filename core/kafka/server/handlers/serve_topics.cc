@@ -86,6 +86,7 @@ Status create_topic(Call& call, const CreateTopicsRequest& request, const NewTop
         preview_settings(call.node, nullptr, settings, partition_count);
     if (!preview.ok()) return controller_status(preview.error());
     if (!request.validate_only) {
+        call.access.audit_start(TopicAction::CREATE, found.native_name);
         const Result<CallOutcome> created = call.node.controller.change(
             call.fiber, call.requester,
             TopicCreation{found.native_name, partition_count, std::move(settings)},
@@ -132,6 +133,7 @@ Status grow_topic(Call& call, const CreatePartitionsRequest& request, const Grow
         call.node.catalog().validate(PartitionsAdded{growth.topic_id, growth.partition_count});
     if (!valid.ok()) return controller_status(valid.error());
     if (request.validate_only) return {};
+    call.access.audit_start(TopicAction::GROW, found.native_name);
     const Result<CallOutcome> added = call.node.controller.change(
         call.fiber, call.requester, growth, milliseconds(request.timeout_ms));
     call.access.audit(TopicAction::GROW, found.native_name, added.ok() ? nullptr : &added.error());
@@ -154,6 +156,7 @@ Status delete_topic(Call& call, Duration timeout, DeleteTopicsResponse::Topic& t
     if (found.code != Code::NONE) return Status{found.code};
     topic.name = kafka_topic_name(found.native_name);
     topic.id = found.uuid();
+    call.access.audit_start(TopicAction::DELETE, found.native_name);
     const Result<CallOutcome> deleted = call.node.controller.change(
         call.fiber, call.requester, TopicDeletion{found.native_name, found.topic_id}, timeout);
     call.access.audit(TopicAction::DELETE, found.native_name,

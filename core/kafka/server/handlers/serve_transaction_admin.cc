@@ -108,10 +108,10 @@ Code abort_for_operator(const Call& call, Producer producer, std::string_view na
     if (topic.code_of(index) != Code::NONE) return topic.code_of(index);
     if (const auto range = (*term)->view.range_of(topic.key(index)); !range.ok())
         return partition_code(range.error());
+    const char* action = "abort the transaction of producer";
+    call.access.audit_start(action, std::to_string(producer.id));
     const Code code = (*term)->transactions.abort_at(call.fiber, topic.key(index), producer);
-    if (code == Code::NONE)
-        call.access.audit("abort the transaction of producer", std::to_string(producer.id),
-                          nullptr);
+    if (code == Code::NONE) call.access.audit(action, std::to_string(producer.id), nullptr);
     const bool is_final = code == Code::NONE || code == Code::INVALID_PRODUCER_EPOCH ||
                           code == Code::INVALID_TXN_STATE;
     return is_final ? code : Code::NOT_LEADER_OR_FOLLOWER;

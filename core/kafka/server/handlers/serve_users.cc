@@ -48,10 +48,11 @@ Status change_credential(Call& call, const CredentialChange& change, bool is_del
     }
     if (const Result<void> valid = call.node.catalog().validate(mutation); !valid.ok())
         return credential_status(valid.error());
+    const char* action = is_deletion ? "delete password of user" : "set password of user";
+    call.access.audit_start(action, change.user);
     const Result<CallOutcome> changed =
         call.node.controller.change(call.fiber, call.requester, mutation);
-    call.access.audit(is_deletion ? "delete password of user" : "set password of user", change.user,
-                      changed.ok() ? nullptr : &changed.error());
+    call.access.audit(action, change.user, changed.ok() ? nullptr : &changed.error());
     return changed.ok() ? Status() : credential_status(changed.error());
 }
 

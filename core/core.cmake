@@ -37,6 +37,8 @@ mortar_batch(mortar_core_data_path CORE_SOURCES kafka_data kafka/protocol/fields
   kafka/protocol/record_rules kafka/protocol/requests kafka/protocol/unpacked_batch kafka/server/call kafka/server/connection
   kafka/server/dispatch kafka/server/response_queue kafka/server/fetch/* kafka/server/produce/* kafka/server/shares/share_reader
   kafka/server/handlers/serve_fetch kafka/server/handlers/serve_produce)
+# Retention reads all offsets of a topic's groups in one turn, and there can be millions.
+mortar_batch(mortar_core_data_path CORE_SOURCES kafka_data kafka/groups/group_holds kafka/groups/group_topics)
 
 # The rest is optimized lightly.
 mortar_batch(mortar_core_control CORE_SOURCES replica replica/* leader/*)

@@ -91,11 +91,25 @@ std::vector<KafkaGroups::Progress> RetentionHolds::kafka_progress(const Topic& t
 
 RetentionHolds::Decision RetentionHolds::decide(const Topic& topic, const RetentionGoal& goal,
                                                 Moment moment) const {
+    return decide(topic, goal, moment, kafka_progress(topic, goal));
+}
+
+RetentionHolds::Preview RetentionHolds::preview(const Topic& topic,
+                                                const RetentionGoal& goal) const {
+    RetentionGoal careful{.through = {}, .spares_kafka_groups = true, .spares_dead_letters = true};
+    const std::vector<KafkaGroups::Progress> kafka = kafka_progress(topic, careful);
+    Decision decision = decide(topic, goal, Moment::AFTER_EXPIRY, kafka);
+    careful.through = decision.through;
+    return {std::move(decision), decide(topic, careful, Moment::NOW, kafka).through};
+}
+
+RetentionHolds::Decision RetentionHolds::decide(
+    const Topic& topic, const RetentionGoal& goal, Moment moment,
+    const std::vector<KafkaGroups::Progress>& kafka) const {
     MORTAR_ASSERT(goal.through.size() <= topic.partition_count);
     const Groups groups = groups_of(topic.topic_id);
     const Groups writers =
         topic.is_twin() ? groups_of(TopicId(topic.topic_id.value - 1)) : Groups();
-    const std::vector<KafkaGroups::Progress> kafka = kafka_progress(topic, goal);
     const std::vector<OpenShareLetter> share_letters =
         open_share_letters(metadata_.catalog(), store_, topic);
     const KafkaGroups::Progress no_kafka_group;

@@ -96,6 +96,12 @@ class RetentionHolds {
     enum class Moment : std::uint8_t { NOW, AFTER_EXPIRY };
     Decision decide(const Topic& topic, const RetentionGoal& goal,
                     Moment moment = Moment::NOW) const;
+    struct Preview {
+        Decision decision;  // after expiry
+        Positions settled;  // the part of it that no group needs
+    };
+    // It reads the Kafka groups' offsets only once, because there can be millions.
+    Preview preview(const Topic& topic, const RetentionGoal& goal) const;
     // By name. Of the Kafka groups, it knows only the slowest in each partition.
     std::map<std::string, Holder> holders(const Topic& topic, const RetentionGoal& goal) const;
     // What the goal would remove if no group held messages.
@@ -131,6 +137,8 @@ class RetentionHolds {
     }
     std::vector<KafkaGroups::Progress> kafka_progress(const Topic& topic,
                                                       const RetentionGoal& goal) const;
+    Decision decide(const Topic& topic, const RetentionGoal& goal, Moment moment,
+                    const std::vector<KafkaGroups::Progress>& kafka) const;
     Positions unheld(const Topic& topic, const RetentionGoal& goal,
                      const std::vector<KafkaGroups::Progress>& kafka) const;
     Bound released_by(const ConsumerGroup& group, std::size_t partition,

@@ -299,11 +299,7 @@ Result<PurgeResult> RetentionService::preview(Fiber& fiber, const Plan& plan) {
     if (is_stopped_) return leads_no_more();
     const Topic* topic = topic_of(plan);
     if (topic == nullptr) return make_error(ErrorCode::UNKNOWN_TOPIC, "the topic was deleted");
-    const RetentionHolds::Decision decision =
-        holds_.decide(*topic, plan.goal, RetentionHolds::Moment::AFTER_EXPIRY);
-    const RetentionGoal careful{
-        .through = decision.through, .spares_kafka_groups = true, .spares_dead_letters = true};
-    const Positions settled = holds_.decide(*topic, careful).through;
+    const auto [decision, settled] = holds_.preview(*topic, plan.goal);
     PurgeResult result{0, 0, decision.hold};
     for (std::size_t i = 0; i < plan.goal.through.size(); ++i) {
         const Partition* log =

@@ -116,7 +116,7 @@ std::optional<std::vector<KafkaGroups::Progress>> GroupHolds::progress_in(const 
         return std::nullopt;
     }
     const auto hold = [&](std::string_view group, PartitionIndex partition, Sequence released) {
-        partitions.resize(topic.partition_count);
+        if (partitions.empty()) partitions.resize(topic.partition_count);
         Progress& progress = partitions.at(partition.value);
         if (released >= progress.released) return;
         progress.released = released;

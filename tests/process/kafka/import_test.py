@@ -5,12 +5,18 @@ import contextlib
 import json
 import re
 import shutil
+import socket
 import struct
 import sys
+import threading
+from collections.abc import Iterator
 from pathlib import Path
 
-from kafka_case import BIN, ROOT_TOKEN, main
+from kafka_case import BIN, PATIENCE_S, ROOT_TOKEN, main
+from kafka_case import Program as Background
+from kafka_proxy import frames
 from migration_case import MigrationCase
+from relay import Direction, Relay, shut_down
 from remote_topic import STORE_SETTINGS, make_store, numbered_lines
 
 sys.path.insert(0, str(Path(__file__).resolve().parent / "differential"))
@@ -22,7 +28,7 @@ from wire_version2 import Connection, sized, take_sized
 
 GUIDE = Path(__file__).resolve().parents[3] / "docs/migration.md"
 IMPORT, OK = 0x18, 0x09
-DECLARE, APPEND, COMMIT, STOP, PROMOTE, REPORT = 2, 3, 6, 7, 8, 11
+DECLARE, APPEND, READ, COMMIT, STOP, PROMOTE, REPORT = 2, 3, 4, 6, 7, 8, 11
 FAR = 5 << 32
 
 
@@ -148,13 +154,122 @@ class Operation(OperationCase):
             self.wait_until(lambda action=action: re.search(f"audit.*{action}.* outcome=done", self.cluster.logs()), action)
 
 
-class Program(MigrationCase):
+class ProgramCase(MigrationCase):
     def fill_source(self):
         self.source = ["--from", self.start(name="source", kafka_initial_rebalance_delay_ms=0, kafka_default_partitions=1).bootstrap]
         self.kcat("-P", "-t", "orders", given="a\nb\n")
         self.read_in_group("billing", "orders")
         self.kcat("-P", "-t", "orders", given="c\n")
 
+    def assert_ends(self, program: Background, code: int, says: str = "") -> str:
+        """Returns all that it has printed."""
+        ended_with = program.finish()
+        printed = program.output.read_text() + program.errors.read_text()
+        self.assertEqual(ended_with, code, printed)
+        self.assertIn(says, printed)
+        return printed
+
+
+class Gate(Direction):
+    """Holds up a connection at each IMPORT request with this action, until it is opened."""
+
+    def __init__(self, action: int) -> None:
+        super().__init__()
+        self.action, self.is_reached, self.is_open = action, threading.Event(), threading.Event()
+
+    def carry(self, source: socket.socket, target: socket.socket) -> None:
+        with contextlib.suppress(OSError):
+            for frame in frames(source):
+                if frame[4:6] == bytes([IMPORT, self.action]):
+                    self.is_reached.set()
+                    self.is_open.wait()
+                target.sendall(frame)
+        shut_down(target, socket.SHUT_WR)
+
+
+class Races(ProgramCase):
+    """One command runs while another is held up between two of its requests."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.fill_source()
+        self.origin = self.cluster
+        self.start(kafka_initial_rebalance_delay_ms=0)
+        self.migrate("copy", "--once")
+
+    @contextlib.contextmanager
+    def held_at(self, action: int, *arguments: str) -> Iterator[Background]:
+        relay = self.enterContext(contextlib.closing(Relay(self.cluster.addresses)))
+        gate = relay.forward = Gate(action)
+        program = self.background(f"held{len(self.programs)}", BIN / "mortarmq-migrate", *arguments, *self.source, "--addr", relay.address,
+                                  "--connect-timeout", f"{PATIENCE_S}s")
+        try:
+            self.wait_until(gate.is_reached.is_set, "the request")
+            yield program
+        finally:
+            gate.is_open.set()
+
+    def promote(self, *arguments: str) -> None:
+        self.migrate("promote", "--yes", "--wait", "0", *arguments)
+
+    def at_source(self, *arguments: str, given: str = "") -> None:
+        self.run_program("kcat", "-b", self.origin.bootstrap, *arguments, given=given)
+
+    def test_a_promotion_before_a_declaration_stops_nothing(self) -> None:
+        with self.held_at(DECLARE, "copy") as copier:
+            self.promote()
+        self.assertNotIn("stopped topic", self.assert_ends(copier, 0, "0 stopped, 1 promoted"))
+
+    def test_a_rehearsal_before_a_declaration_is_named(self) -> None:
+        with self.held_at(DECLARE, "copy") as copier:
+            self.promote("--rehearsal")
+        self.assert_ends(copier, 1, "promoted for a rehearsal")
+
+    def test_a_promotion_before_a_commit_refuses_no_group(self) -> None:
+        with self.held_at(COMMIT, "copy", "--once") as copier:
+            self.promote()
+        self.assert_ends(copier, 0, "0 stopped, 1 promoted")
+
+    def test_a_deletion_before_a_declaration_stops_nothing(self) -> None:
+        with self.held_at(DECLARE, "copy", "--once") as copier:
+            self.migrate("undo", "--yes")
+        self.assert_ends(copier, 0, "copied 3 records")
+
+    def test_offsets_are_copied_again_after_a_deletion(self) -> None:
+        with self.held_at(REPORT, "copy"):
+            self.migrate("undo", "--yes", says="deleted 1 topic and 1 group")
+            self.migrate("copy", "--once", "--exclude-group", "billing")
+        self.wait_until(lambda: "billing" in self.cluster.cli("groups", "list", "--kafka"), "the group")
+        self.assertEqual(self.read_in_group("billing", "orders"), "c\n")
+
+    def test_what_a_promoted_topic_removes_is_no_difference(self) -> None:
+        with self.held_at(READ, "verify") as verifier:
+            self.promote()
+            self.cluster.cli("topics", "purge", "orders", "--yes")
+        self.assert_ends(verifier, 0, "no difference")
+
+    def test_a_topic_that_is_deleted_while_it_is_verified_is_missing(self) -> None:
+        with self.held_at(READ, "verify") as verifier:
+            self.migrate("undo", "--yes")
+        self.assert_ends(verifier, 1, "it is missing here")
+
+    def test_a_forced_promotion_takes_a_mirror_that_has_just_grown(self) -> None:
+        self.at_source("-P", "-t", "orders", given="d\n")
+        with self.held_at(PROMOTE, "promote", "--yes", "--force") as promoter:
+            self.migrate("copy", "--once")
+        self.assert_ends(promoter, 0, "promoted orders")
+        self.assertEqual(self.read_topic("orders"), "a\nb\nc\nd\n")
+
+    def test_a_promotion_names_an_offset_that_a_stalled_copy_has_replaced(self) -> None:
+        with contextlib.ExitStack() as holds_promoter:
+            with self.held_at(COMMIT, "copy", "--once") as copier:
+                self.at_source("-G", "billing", "-e", "orders")
+                promoter = holds_promoter.enter_context(self.held_at(PROMOTE, "promote", "--yes", "--wait", "0"))
+            self.assert_ends(copier, 0)
+        self.assert_ends(promoter, 1, "a copy moved partition 0 of orders to 2 during the promotion: set it to 3")
+
+
+class Program(ProgramCase):
     def test_the_commands_of_the_guide(self):
         self.fill_source()
         self.start(kafka_initial_rebalance_delay_ms=0)
@@ -165,7 +280,7 @@ class Program(MigrationCase):
                 continue
             self.run_program(BIN / "mortarmq-migrate", *words, *(["--wait", "0"] if "promote" in words else []))
             if "promote" in words:
-                self.assertEqual(copier.finish(), 1 if "--rehearsal" in words else 0)
+                self.assert_ends(copier, 1 if "--rehearsal" in words else 0)
         self.kcat("-P", "-t", "orders", given="d\n")
         self.assertEqual(self.read_in_group("billing", "orders", "-f", "%o %s\n"), "2 c\n3 d\n")
 

@@ -124,6 +124,7 @@ mortar_kafka_client_test(compacted_topics compacted_topics_test.py)
 mortar_kafka_test(import import_test.py Operation Program.test_the_commands_of_the_guide
   Program.test_a_tiered_topic_stays_tiered_only_where_there_is_a_store
   Program.test_what_only_mortarmq_has_is_named_and_stops_the_promotion Program.test_a_share_group_is_told_that_it_starts_again)
+mortar_kafka_test(import_races import_test.py Races)
 mortar_kafka_test(import_console import_test.py Console)
 set_tests_properties(process.kafka_import_console PROPERTIES LABELS full)
 mortar_kafka_client_test(migration_access import_test.py Program.test_rights_and_refusals Program.test_properties_files)

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <thread>
 
 #include "core/base/cleanup_policy.h"
@@ -103,9 +104,10 @@ class Copier {
         topics_ = MORTAR_TRY(options_.once ? migration_.survey() : migration_.survey_at_once());
         MORTAR_TRY(comparer_.compare_edges(topics_));
         for (TopicPair& topic : topics_) {
-            if (pump_.failures().contains(topic.name))
-                topic.problem = pump_.failures().at(topic.name);
-            if (topic.is_healthy_mirror() && pump_.find(topic.name) == nullptr) check_start(topic);
+            if (topic.here && topic.here->is_mirror &&
+                pump_.failures().contains(topic.here->topic_id))
+                topic.problem = pump_.failures().at(topic.here->topic_id);
+            if (topic.is_healthy_mirror() && !pump_.is_following(topic)) check_start(topic);
             if (topic.problem.empty() && !topic.is_promoted())
                 MORTAR_TRY(declare_if_changed(topic));
             if (topic.is_healthy_mirror()) MORTAR_TRY(check_tombstones(topic, began_unix_ms));
@@ -115,6 +117,8 @@ class Copier {
             } else {
                 pump_.unfollow(topic.name);
             }
+            if (!topic.problem.empty() && !topic.has_promotion)
+                MORTAR_TRY(migration_.confirm_survey(topic));
             note_once("stopped topic " + topic.name, topic.problem);
         }
         // Records go on while a coordinator of the source is away.
@@ -166,6 +170,8 @@ class Copier {
         if (!topic.problem.empty()) return {};
         advanced_at_ = SteadyClock::now();
         History& history = history_of(topic);
+        // A new mirror has no offsets, even if a deleted one of its name had them.
+        if (!history.declared) copied_offsets_.clear();
         history.declared = settings.kept;
         if (history.first_ends.empty()) history.first_ends = stable_ends(topic);
         for (const std::string& reason : settings.dropped)
@@ -195,10 +201,10 @@ class Copier {
     }
 
     Result<void> copy_groups() {
+        refused_group_count_ = 0;
         std::vector<SourceGroup> groups = MORTAR_TRY(migration_.groups_of(topics_));
         const HeldGroups moved = MORTAR_TRY(list_held_groups(migration_.target, topics_, true));
         group_count_ = groups.size();
-        refused_group_count_ = 0;
         for (SourceGroup& group : groups) {
             if (const auto here = moved.find(group.name); here != moved.end())
                 leave_moved(group, here->second);
@@ -207,10 +213,22 @@ class Copier {
             // A continuous copy runs beside `promote`, and must not replace its offsets by older ones.
             Result<void> committed = migration_.commit(group, topics_, options_.once);
             if (committed.is(ErrorCode::TIMED_OUT)) return committed;
+            if (!committed.ok()) MORTAR_TRY(confirm_topics_of(group));
             note_once("group " + group.name, committed.ok() ? "" : committed.error().detail);
             if (committed.ok()) copied_offsets_[group.name] = group.offsets;
             if (!committed.ok()) ++refused_group_count_;
         }
+        return {};
+    }
+
+    Result<void> confirm_topics_of(const SourceGroup& group) const {
+        std::set<std::string> names;
+        for (const auto& [key, committed] : group.offsets)
+            names.insert(key.first);
+        for (const TopicPartition& key : group.absent)
+            names.insert(key.first);
+        for (const std::string& name : names)
+            MORTAR_TRY(migration_.confirm_survey(*find_pair(topics_, name)));
         return {};
     }
 

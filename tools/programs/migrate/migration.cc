@@ -18,6 +18,7 @@ namespace {
 
 // With the longest metadata, they fit in one commit.
 constexpr std::size_t OFFSETS_PER_COMMIT = 1024;
+constexpr const char* ORPHAN_PROBLEM = "it was deleted at the source, or may not be seen there";
 
 bool matches_pattern(const std::string& pattern, const std::string& name) {
     return fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
@@ -29,6 +30,12 @@ bool concerns_one_topic(const Error& error) {
     return std::ranges::count(std::array{INVALID_TOPIC, UNKNOWN_TOPIC, TOPIC_EXISTS_MISMATCH,
                                          NOT_AUTHORIZED, QUOTA_EXCEEDED, DIVERGENT_COMMITTED},
                               error.code) > 0;
+}
+
+Error changed_meanwhile(const TopicPair& topic) {
+    return make_error(
+        ErrorCode::TOPIC_EXISTS_MISMATCH,
+        fmt::format("topic {} was promoted, deleted or created here meanwhile", topic.name));
 }
 
 // Empty if the offsets fit.
@@ -61,8 +68,7 @@ Result<void> add_orphans(Target& target, std::vector<SourceTopic>& topics) {
     for (const std::string& name : mirrors) {
         if (!std::ranges::binary_search(std::span(topics).first(count), name, {},
                                         &SourceTopic::name))
-            topics.push_back({.name = name,
-                              .problem = "it was deleted at the source, or may not be seen there"});
+            topics.push_back({.name = name, .problem = ORPHAN_PROBLEM});
     }
     std::ranges::sort(topics, {}, &SourceTopic::name);
     return {};
@@ -186,6 +192,11 @@ CopiedSettings copied_settings(const SourceTopic& topic) {
         }
     }
     return copied;
+}
+
+bool TopicPair::is_same_here(const std::optional<wire::MirrorState>& later) const {
+    if (!here || !later) return !here && !later;
+    return here->topic_id == later->topic_id && here->is_mirror == later->is_mirror;
 }
 
 std::uint16_t TopicPair::shared_count() const {
@@ -321,12 +332,23 @@ Result<std::vector<TopicPair>> Migration::survey_at_once(bool asks_target) const
             pair.has_promotion = !pair.here->is_mirror && pair.here->source == source.cluster_id();
             pair.problem = find_conflict(pair, source.cluster_id());
         }
+        // It was promoted or deleted after the mirrors were listed.
+        if (pair.problem == ORPHAN_PROBLEM && !(pair.here && pair.here->is_mirror)) continue;
         // The mirror of another cluster, which a second migration is filling.
         const bool is_foreign = pair.here && pair.partitions.empty() && pair.here->is_mirror &&
                                 pair.here->source != source.cluster_id();
         if (!is_foreign || !options.topics.empty()) pairs.push_back(std::move(pair));
     }
     return pairs;
+}
+
+Result<void> Migration::confirm_survey(const TopicPair& topic) const {
+    const Result<std::optional<wire::MirrorState>> later = target.describe(topic.name);
+    // Such a refusal is a problem of the topic, whatever has become of it.
+    if (!later.ok() && concerns_one_topic(later.error())) return {};
+    if (!later.ok()) return later.error();
+    if (topic.is_same_here(*later)) return {};
+    return changed_meanwhile(topic);
 }
 
 Result<void> Migration::declare(TopicPair& topic) const {
@@ -347,8 +369,14 @@ Result<void> Migration::declare(TopicPair& topic) const {
         if (declared.ok() && !topic.here)
             print_note(fmt::format("topic {}: a setting is left out: {}", topic.name, reason));
     }
+    if (declared.is(ErrorCode::UNKNOWN_TOPIC)) return changed_meanwhile(topic);
     if (declared.ok()) {
-        topic.here = MORTAR_TRY(wire::decode_mirror_state(*declared));
+        // The response describes whatever has the name after the declaration.
+        wire::MirrorState state = MORTAR_TRY(wire::decode_mirror_state(*declared));
+        if (topic.here ? !topic.is_same_here(state)
+                       : !state.is_mirror || state.source != request.source)
+            return changed_meanwhile(topic);
+        topic.here = std::move(state);
     } else if (concerns_one_topic(declared.error())) {
         topic.problem = declared.error().to_string();
     } else {

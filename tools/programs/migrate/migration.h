@@ -68,6 +68,8 @@ struct TopicPair : SourceTopic {
     PartitionKey key(std::uint16_t partition) const {
         return {mirror().topic_id, PartitionIndex(partition)};
     }
+    // False if the topic has been created, deleted or promoted here between the survey and that description.
+    bool is_same_here(const std::optional<wire::MirrorState>& later) const;
     // Of those that both sides have.
     std::uint16_t shared_count() const;
     // Empty if all that is committed at the source is copied.
@@ -99,6 +101,9 @@ struct Migration {
     Result<std::vector<TopicPair>> survey_at_once(bool asks_target = true) const;
     // The same, but it gives the source time to elect leaders.
     Result<std::vector<TopicPair>> survey(bool asks_target = true) const;
+    // `promote` and `undo` may run at any moment, so a problem or a refusal counts only if the topic is afterwards still what the survey
+    // found. Neither can be reversed, and no topic id is used twice, so it then was that all along. TOPIC_EXISTS_MISMATCH if it is not.
+    Result<void> confirm_survey(const TopicPair& topic) const;
     // Creates or updates the mirror.
     Result<void> declare(TopicPair& topic) const;
     Result<void> trim(const TopicPair& topic) const;

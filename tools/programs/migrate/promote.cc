@@ -20,7 +20,7 @@ constexpr std::chrono::seconds LAST_RECORDS_PATIENCE(3);
 // Clients commit every 5 seconds by default.
 constexpr std::chrono::seconds COMMIT_SILENCE(6);
 constexpr std::uint64_t AGE_STEP_COUNT = 16;
-constexpr int REHEARSAL_ATTEMPTS_MAX = 10;
+constexpr int PROMOTION_ATTEMPTS_MAX = 10;
 
 bool confirm_promotion(const Options& options, std::size_t count) {
     return confirm(
@@ -247,14 +247,15 @@ Result<bool> are_groups_unchanged(const Migration& migration, const std::vector<
 }
 
 // A running copy may have made the mirror longer.
-Result<void> promote_for_rehearsal(Target& target, const TopicPair& topic,
-                                   wire::PromoteMirror request) {
+Result<void> promote_as_it_is(Target& target, const TopicPair& topic, wire::PromoteMirror request,
+                              bool is_rehearsal) {
     for (int attempt = 1;; ++attempt) {
-        const Result<ByteVector> promoted = target.ask(wire::RehearsePromotion{request});
+        const Result<ByteVector> promoted =
+            is_rehearsal ? target.ask(wire::RehearsePromotion{request}) : target.ask(request);
         if (promoted.ok()) return {};
         if (!promoted.is(ErrorCode::OUT_OF_RANGE)) return promoted.error();
         const std::optional<wire::MirrorState> now = MORTAR_TRY(target.describe(topic.name));
-        if (!now || attempt == REHEARSAL_ATTEMPTS_MAX)
+        if (!now || attempt == PROMOTION_ATTEMPTS_MAX)
             return make_error(ErrorCode::OUT_OF_RANGE,
                               fmt::format("topic {} keeps changing: stop its copy", topic.name));
         request.ends = now->ends;
@@ -288,7 +289,7 @@ Result<void> commit_plans(const Migration& migration, const std::vector<TopicPai
 Result<int> finish_rehearsal(Target& target, const PromotionRequests& requests,
                              std::size_t risk_count) {
     for (const auto& [topic, request] : requests) {
-        MORTAR_TRY(promote_for_rehearsal(target, *topic, request));
+        MORTAR_TRY(promote_as_it_is(target, *topic, request, true));
         print_result(fmt::format("promoted {} for a rehearsal", topic->name));
     }
     if (risk_count > 0)
@@ -297,14 +298,42 @@ Result<int> finish_rehearsal(Target& target, const PromotionRequests& requests,
     return cli::EXIT_DONE;
 }
 
+// Only the promotion fences a copy, so one that has stalled can replace the final offsets by those that it read earlier.
+Result<bool> are_offsets_as_planned(Target& target, const std::vector<TopicPair>& topics,
+                                    const std::vector<GroupPlan>& plans) {
+    HeldGroups held = MORTAR_TRY(list_held_groups(target, topics, false));
+    bool is_as_planned = true;
+    for (const GroupPlan& plan : plans) {
+        for (const SourceGroup* part : {&plan.followed, &plan.replaced}) {
+            const SourceGroup planned = within_mirrors(*part, topics);
+            const auto& here = held[planned.name].offsets;
+            for (const auto& [key, committed] : planned.offsets) {
+                const auto found = here.find(key);
+                if (found == here.end() || !found->second.origin.is_imported() ||
+                    found->second.offset == committed.offset)
+                    continue;
+                print_result(fmt::format(
+                    "group {}: a copy moved partition {} of {} to {} during the promotion: set it "
+                    "to {} before you start its consumers",
+                    planned.name, key.second, key.first, found->second.offset, committed.offset));
+                is_as_planned = false;
+            }
+        }
+    }
+    return is_as_planned;
+}
+
 Result<int> finish_promotion(const Migration& migration, const std::vector<TopicPair>& topics,
-                             const PromotionRequests& requests) {
+                             const PromotionRequests& requests,
+                             const std::vector<GroupPlan>& plans) {
     if (!MORTAR_TRY(is_source_unchanged(migration, topics))) return refuse_promotion();
     for (const auto& [topic, request] : requests) {
         MORTAR_TRY(migration.target.ask(request));
         print_result("promoted " + topic->name);
     }
-    if (MORTAR_TRY(is_source_unchanged(migration, topics))) return cli::EXIT_DONE;
+    const bool is_as_planned = MORTAR_TRY(are_offsets_as_planned(migration.target, topics, plans));
+    if (MORTAR_TRY(is_source_unchanged(migration, topics)))
+        return is_as_planned ? cli::EXIT_DONE : EXIT_PROBLEMS;
     print_note(
         "a producer wrote to the source during the promotion: stop it, and send those records "
         "again");
@@ -354,7 +383,7 @@ Result<int> run_promote(const Migration& migration) {
         return refuse_promotion();
     MORTAR_TRY(commit_plans(migration, topics, plans));
     if (options.is_rehearsal) return finish_rehearsal(migration.target, requests, risk_count);
-    return finish_promotion(migration, topics, requests);
+    return finish_promotion(migration, topics, requests, plans);
 }
 
 Result<int> run_forced_promotion(const Options& options, Target& target) {
@@ -378,10 +407,8 @@ Result<int> run_forced_promotion(const Options& options, Target& target) {
     if (findings.print(print_note) > 0 || !confirm_promotion(options, topics.size()))
         return refuse_promotion();
     for (const TopicPair& topic : topics) {
-        // A running copy may have made it longer.
-        const std::optional<wire::MirrorState> mirror = MORTAR_TRY(target.describe(topic.name));
-        if (!mirror) continue;
-        MORTAR_TRY(target.ask(wire::PromoteMirror{mirror->topic_id, mirror->ends}));
+        MORTAR_TRY(
+            promote_as_it_is(target, topic, {topic.mirror().topic_id, topic.mirror().ends}, false));
         print_result("promoted " + topic.name);
     }
     return cli::EXIT_DONE;

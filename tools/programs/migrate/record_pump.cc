@@ -20,9 +20,7 @@ constexpr Duration SOURCE_IDLE_AFTER = milliseconds(50);
 
 Result<void> RecordPump::follow(const TopicPair& topic) {
     const wire::MirrorState& mirror = topic.mirror();
-    if (const Followed* known = find(topic.name);
-        known != nullptr && known->topic_id != mirror.topic_id)
-        unfollow(topic.name);
+    if (!is_following(topic)) unfollow(topic.name);
     const auto entry = topics_.try_emplace(topic.name, Followed{mirror.topic_id}).first;
     std::vector<std::uint64_t>& positions = entry->second.positions;
     for (auto i = static_cast<std::uint16_t>(positions.size()); i < topic.shared_count(); ++i) {
@@ -41,6 +39,11 @@ void RecordPump::unfollow(const std::string& topic) {
     const auto entry = topics_.extract(topic);
     for (std::size_t i = 0; !entry.empty() && i < entry.mapped().positions.size(); ++i)
         reader_.stop({topic, static_cast<std::uint16_t>(i)});
+}
+
+bool RecordPump::is_following(const TopicPair& topic) const {
+    const auto found = topics_.find(topic.name);
+    return found != topics_.end() && found->second.topic_id == topic.mirror().topic_id;
 }
 
 RecordPump::Followed* RecordPump::find(std::string_view topic) {
@@ -71,9 +74,10 @@ Result<void> RecordPump::take(const SourceEvent& event) {
         const std::string cause = fmt::format(
             "partition {} cannot be read at offset {}: {}", event.partition, builder_->end(),
             event.kind == Kind::RECORD ? "its offsets go back" : event.failure);
+        const TopicId topic_id = built_topic_->second.topic_id;
         if (event.kind != Kind::OUT_OF_RANGE &&
-            ++read_failure_counts_[{built_topic_->first, cause}] >= READ_ATTEMPTS_MAX)
-            failures_[built_topic_->first] = cause;
+            ++read_failure_counts_[{topic_id, cause}] >= READ_ATTEMPTS_MAX)
+            failures_[topic_id] = cause;
         return make_error(ErrorCode::OUT_OF_RANGE, fmt::format("topic {}: {}", event.topic, cause));
     }
     if (event.offset > builder_->end()) built_topic_->second.has_passed_gap = true;
@@ -104,7 +108,7 @@ Result<void> RecordPump::close_builder() {
     Result<std::vector<wire::MirrorRange>> ranges =
         builder->finish(codecs_, migration_.options.codec_for(reader_.codec_of(name)));
     if (!ranges.ok()) {
-        failures_[name] = ranges.error().detail;
+        failures_[topic.topic_id] = ranges.error().detail;
         return ranges.error();
     }
     topic.positions[built_partition_] = builder->end();

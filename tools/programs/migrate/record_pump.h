@@ -29,6 +29,8 @@ class RecordPump {
     Result<void> follow(const TopicPair& topic);
     // Only after flush.
     void unfollow(const std::string& topic);
+    // False if it follows only an earlier mirror of that name.
+    bool is_following(const TopicPair& topic) const;
     // Null unless it is followed.
     Followed* find(std::string_view topic);
     // Returns at the deadline, or once the source has nothing more.
@@ -39,8 +41,8 @@ class RecordPump {
     void reset();
 
     const Totals& committed() const { return committed_; }
-    // The topics that cannot be read or stored, with the cause.
-    const std::map<std::string, std::string>& failures() const { return failures_; }
+    // The mirrors whose records cannot be read or stored, with the cause.
+    const std::map<TopicId, std::string>& failures() const { return failures_; }
 
   private:
     using Topics = std::map<std::string, Followed, std::less<>>;
@@ -58,8 +60,8 @@ class RecordPump {
     const Migration& migration_;
     FetchRotation reader_;
     Topics topics_;
-    std::map<std::string, std::string> failures_;
-    std::map<std::pair<std::string, std::string>, int> read_failure_counts_;  // by topic and cause
+    std::map<TopicId, std::string> failures_;
+    std::map<std::pair<TopicId, std::string>, int> read_failure_counts_;  // by topic and cause
     kafka::CodecPool codecs_;
     // Records arrive in runs of one partition, so one builder is enough.
     std::unique_ptr<RangeBuilder> builder_;

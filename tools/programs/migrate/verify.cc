@@ -32,6 +32,50 @@ Result<std::uint64_t> verify_promoted(Comparer& comparer, TopicPair& topic) {
     return equal_count;
 }
 
+// A running copy has until the deadline to bring what is missing.
+Result<std::uint64_t> verify_as_surveyed(Target& target, Comparer& comparer, TopicPair& topic,
+                                         SteadyClock::time_point deadline) {
+    if (topic.has_promotion) return verify_promoted(comparer, topic);
+    for (bool may_wait = true;
+         may_wait && topic.is_healthy_mirror() && !topic.find_missing().empty();) {
+        may_wait = SteadyClock::now() < deadline;
+        if (may_wait) std::this_thread::sleep_for(std::chrono::milliseconds(100));
+        std::optional<wire::MirrorState> later = MORTAR_TRY(target.describe(topic.name));
+        if (!topic.is_same_here(later)) break;
+        topic.here = std::move(later);
+    }
+    const std::uint64_t equal_count = MORTAR_TRY(comparer.compare(topic));
+    if (topic.problem.empty()) topic.problem = topic.find_missing();
+    return equal_count;
+}
+
+// Nothing if it is neither at the source nor a mirror.
+Result<std::optional<TopicPair>> survey_one(const Migration& migration, const std::string& name) {
+    Options options = migration.options;
+    options.topics = {name};  // No character of a topic's name is special in a pattern.
+    Result<std::vector<TopicPair>> topics =
+        Migration{options, migration.source, migration.target}.survey();
+    if (!topics.ok() && !topics.is(ErrorCode::INVALID_ARGUMENT)) return topics.error();
+    if (!topics.ok() || topics->empty()) return std::optional<TopicPair>();
+    return std::optional(std::move(topics->front()));
+}
+
+Result<std::uint64_t> verify_topic(const Migration& migration, Comparer& comparer, TopicPair& topic,
+                                   SteadyClock::time_point deadline) {
+    while (true) {
+        Result<std::uint64_t> verified =
+            verify_as_surveyed(migration.target, comparer, topic, deadline);
+        if (verified.is(ErrorCode::TIMED_OUT) || (verified.ok() && topic.problem.empty()))
+            return verified;
+        const Result<void> confirmed = migration.confirm_survey(topic);
+        if (confirmed.ok()) return verified;
+        if (!confirmed.is(ErrorCode::TOPIC_EXISTS_MISMATCH)) return confirmed.error();
+        std::optional<TopicPair> current = MORTAR_TRY(survey_one(migration, topic.name));
+        if (!current) return verified;
+        topic = std::move(*current);
+    }
+}
+
 }  // namespace
 
 Result<int> run_verify(const Migration& migration) {
@@ -46,18 +90,8 @@ Result<int> run_verify(const Migration& migration) {
     Comparer comparer(migration);
     std::uint64_t equal_count = 0;
     for (TopicPair& topic : topics) {
-        for (bool may_wait = true;
-             may_wait && topic.is_healthy_mirror() && !topic.find_missing().empty();) {
-            may_wait = SteadyClock::now() < began + RUNNING_COPY_PATIENCE;
-            if (may_wait) std::this_thread::sleep_for(std::chrono::milliseconds(100));
-            topic.here = MORTAR_TRY(migration.target.describe(topic.name));
-        }
-        if (topic.has_promotion) {
-            equal_count += MORTAR_TRY(verify_promoted(comparer, topic));
-        } else {
-            equal_count += MORTAR_TRY(comparer.compare(topic));
-            if (topic.problem.empty()) topic.problem = topic.find_missing();
-        }
+        equal_count +=
+            MORTAR_TRY(verify_topic(migration, comparer, topic, began + RUNNING_COPY_PATIENCE));
         if (SteadyClock::now() < noted_at + NOTE_INTERVAL) continue;
         noted_at = SteadyClock::now();
         print_note(

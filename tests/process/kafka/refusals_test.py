@@ -25,7 +25,8 @@ REFUSALS = {
     "large": (SMALL_BATCHES, "bad:200000"),
     "large-in-a-batch": (SMALL_BATCHES, "a bad:200000"),
     "large-before-other-batches": (SMALL_BATCHES, "a bad:250000 b:80000 c"),
-    "large-when-decompressed": ({"max.decompressed.message.bytes": "1000"}, " ".join(f"a{number}" for number in range(300)) + " bad:1100"),
+    # The limit applies only to compressed batches, and clients send a batch as it is unless it shrinks. Values are random, so the key is long.
+    "large-when-decompressed": ({"max.decompressed.message.bytes": "1000"}, "a bad" + "x" * 1100),
     "old": ({"message.timestamp.before.max.ms": "3600000"}, "a old-bad b:250000 c:250000"),
     "keyless": ({"cleanup.policy": "compact"}, "a keyless-bad b:250000 c:250000"),
 }

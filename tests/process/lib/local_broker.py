@@ -1,5 +1,6 @@
 """Real brokers on free local ports. Node runs one mortarmqd, and the launchers of all Python tests are built on it."""
 
+import contextlib
 import functools
 import http.client
 import json
@@ -8,8 +9,11 @@ import pathlib
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 import urllib.request
+from concurrent.futures import Future
+from typing import Any
 
 ROOT_TOKEN = "root-secret"
 PATIENCE_SECONDS = 90
@@ -37,6 +41,27 @@ def wait_until(condition, what, seconds=PATIENCE_SECONDS):
         assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.05)
     return result
+
+
+def start_mortal(command: list[Any], **options: Any) -> subprocess.Popen[bytes]:
+    """Like Popen, but the kernel kills the program when this process ends, however it ends."""
+    start = functools.partial(subprocess.Popen, ["setpriv", "--pdeathsig", "KILL", *command], **options)
+    if threading.current_thread() is threading.main_thread():
+        return start()
+    # The signal comes when the thread that has started the program ends, so that thread must last as long as the program.
+    started: Future[subprocess.Popen[bytes]] = Future()
+
+    def accompany() -> None:
+        try:
+            started.set_result(start())
+        except Exception as error:
+            started.set_exception(error)
+            return
+        with contextlib.suppress(ChildProcessError):
+            os.waitid(os.P_PID, started.result().pid, os.WEXITED | os.WNOWAIT)
+
+    threading.Thread(target=accompany, daemon=True).start()
+    return started.result()
 
 
 class Node:
@@ -75,8 +100,7 @@ class Node:
     def start(self, *options):
         """Does not wait for the broker."""
         with self.log.open("a") as log:
-            self.process = subprocess.Popen(self.command(*options), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            env=os.environ | self.environment)
+            self.process = start_mortal(self.command(*options), stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=os.environ | self.environment)
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None

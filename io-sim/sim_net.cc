@@ -730,6 +730,13 @@ void SimNetwork::silence(std::uint64_t conn_id) {
     if (link != nullptr) link->silent = true;
 }
 
+void SimNetwork::hold(std::uint64_t conn_id, const SimNode& from, MonoTime until) {
+    const std::shared_ptr<SimLink> link = find(conn_id);
+    if (link == nullptr) return;
+    SimLink::End& to = link->ends[link->ends[0].node == &from ? 1 : 0];
+    to.last_arrival = std::max(to.last_arrival, until);
+}
+
 PathFaultId SimNetwork::break_path(const SimNode& from, const SimNode& to, const PathFault& fault) {
     MORTAR_ASSERT(&from != &to);
     const PathFaultId id = next_fault_id_++;

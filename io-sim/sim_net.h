@@ -89,6 +89,8 @@ class SimNetwork {
     void reset(std::uint64_t conn_id, Rng& rng);
     // From now on nothing sent on it arrives, and nobody is told.
     void silence(std::uint64_t conn_id);
+    // What that node sends on it from now on arrives no earlier than then. No effect on an unknown id.
+    void hold(std::uint64_t conn_id, const SimNode& from, MonoTime until);
     // Faults of one path add up, until each is healed. No effect on an unknown id.
     PathFaultId break_path(const SimNode& from, const SimNode& to, const PathFault& fault);
     void heal_path(PathFaultId id);

@@ -72,7 +72,8 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count) {
         &fsync_fail_nemesis(),   &disk_full_nemesis(), &bitrot_nemesis(),    &slow_net_nemesis(),
         &rolling_nemesis(),      &slow_file_nemesis(), &file_fail_nemesis(), &blackout_nemesis(),
         &blackout_rot_nemesis(), &new_log_nemesis(),   &wipe_nemesis(),      &upgrade_nemesis(),
-        &ambush_nemesis(),       &tail_rot_nemesis(),  &old_image_nemesis(), &block_rot_nemesis()};
+        &ambush_nemesis(),       &tail_rot_nemesis(),  &old_image_nemesis(), &block_rot_nemesis(),
+        &late_frames_nemesis()};
     return broker_count == 1 ? ONE : SEVERAL;
 }
 

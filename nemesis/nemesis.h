@@ -128,6 +128,7 @@ const Nemesis& upgrade_nemesis();
 const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
 const Nemesis& block_rot_nemesis();
+const Nemesis& late_frames_nemesis();
 // Outside the fault model, so it is selected by name only, never by swarm or all.
 const Nemesis& wild_clock_nemesis();
 

@@ -85,6 +85,7 @@ std::optional<std::pair<Weight, std::string>> words_of(const TraceEvent& fault) 
         return {{TURN, "crashes along with all others, and its last metadata record is corrupted"}};
     if (family == "slow-file")
         return {{STEP, fmt::format("has writes to some files stalled for {} ms", lasts_ms)}};
+    if (family == "late-frames") return {{CONTEXT, "exchanges some frames late with a peer"}};
     if (family == "file-fail") return {{STEP, "has a disk that fails writes to some files"}};
     if (family == "wipe") return {{TURN, "comes back with an empty disk"}};
     if (family == "old-image") return {{TURN, "has its disk copied, or put back to that copy"}};

@@ -1,6 +1,7 @@
 #include "nemesis/nemesis.h"
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <set>
 
@@ -54,7 +55,7 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
     EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
               "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
               "slow-net,rolling,slow-file,file-fail,blackout,blackout-rot,new-log,wipe,upgrade,"
-              "ambush,tail-rot,old-image,block-rot");
+              "ambush,tail-rot,old-image,block-rot,late-frames");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));
@@ -215,7 +216,7 @@ TEST_F(ClusterNemesisTest, faults_that_last_are_over_at_the_end_of_the_span) {
     for (std::uint64_t seed = 1; seed <= 40; ++seed) {
         for (const char* family :
              {"partition", "slow-net", "slow-disk", "fsync-fail", "disk-full", "slow-file",
-              "file-fail", "blackout", "blackout-rot", "new-log"}) {
+              "file-fail", "blackout", "blackout-rot", "new-log", "late-frames"}) {
             for (const Fault& fault : plan_faults({find_nemesis(family)}, seed, parameters))
                 ASSERT_LE(fault.at + fault.duration, parameters.end) << format_fault(fault);
         }
@@ -501,6 +502,45 @@ TEST_F(ClusterNemesisTest, rolling_restarts_each_broker_in_turn) {
     EXPECT_EQ(story, "broker2 restarts ");
     world.run_for(seconds(2));
     EXPECT_EQ(story, "broker2 restarts broker3 restarts broker1 restarts ");
+}
+
+TEST_F(ClusterNemesisTest, late_frames_let_another_connection_overtake_and_end_in_time) {
+    constexpr std::size_t FRAME_COUNT = 100;
+    std::array<std::vector<MonoTime>, 2> arrivals;
+    for (std::size_t lane = 0; lane < arrivals.size(); ++lane) {
+        const std::string address = "broker2:" + std::to_string(lane + 1);
+        b2.scheduler().spawn("server", [&, lane, address](Fiber& fiber) {
+            const auto listener = b2.net().listen(address).value();
+            const auto conn = listener->accept(fiber).value();
+            while (read_some(fiber, *conn, 1).ok())
+                arrivals[lane].push_back(world.now());
+        });
+        b1.scheduler().spawn("client", [&, address](Fiber& fiber) {
+            const auto conn = b1.net().connect(fiber, address, NEVER).value();
+            for (MonoTime at = MonoTime{} + seconds(1);; at = at + milliseconds(100)) {
+                ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, at).ok());
+                ASSERT_TRUE(send_text(fiber, *conn, "f").ok());
+            }
+        });
+    }
+    leading = &b2;
+    world.run_until(MonoTime{} + seconds(1));
+    for (std::uint64_t draw = 1; draw <= FRAME_COUNT / 10; ++draw) {
+        runner.apply({world.now(), "late-frames", "broker1", milliseconds(900), draw});
+        world.run_for(milliseconds(990));
+        for (const std::vector<MonoTime>& lane : arrivals)
+            ASSERT_EQ(lane.size(), draw * 10);
+        world.run_for(milliseconds(10));
+    }
+    // A retransmission takes at most 40 ms.
+    for (std::size_t lane = 0; lane < arrivals.size(); ++lane) {
+        std::size_t overtaken_count = 0;
+        for (std::size_t i = 0; i < FRAME_COUNT; ++i)
+            overtaken_count += arrivals[lane][i] - arrivals[1 - lane][i] > milliseconds(45);
+        EXPECT_GT(overtaken_count, 0u);
+    }
+    b1.kill();
+    b2.kill();
 }
 
 TEST_F(ClusterNemesisTest, slow_net_delays_narrows_or_lets_only_small_frames_pass) {

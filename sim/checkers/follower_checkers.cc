@@ -169,6 +169,9 @@ class FollowerReadsTrue final : public RoleChecker {
         const kafka_wire::Fetch::Fetched& result = answer.result;
         expect(result.error != kafka_wire::OFFSET_OUT_OF_RANGE,
                "only the leader says OFFSET_OUT_OF_RANGE", answer, "is refused by");
+        expect(answer.version < 11 || may_follower_say(answer),
+               "a follower sends back a client that it cannot serve", answer,
+               "gets another error from");
         MORTAR_SOMETIMES(result.preferred_replica >= 0,
                          "follower fetch: a follower sends a client back");
         if (result.error != kafka_wire::NO_ERROR || result.preferred_replica >= 0) return;
@@ -224,6 +227,15 @@ class FollowerReadsTrue final : public RoleChecker {
         // Those that it has read, by the time at which it sent their requests.
         std::multimap<MonoTime, Confirmation> confirmations;
     };
+
+    static bool may_follower_say(const KafkaFetchAnswer& answer) {
+        using namespace kafka_wire;
+        const auto error = answer.result.error;
+        if (error == FENCED_LEADER_EPOCH || error == UNKNOWN_LEADER_EPOCH)
+            return answer.leader_epoch >= 0;
+        return error == NO_ERROR || error == NOT_LEADER_OR_FOLLOWER ||
+               error == TOPIC_AUTHORIZATION_FAILED;
+    }
 
     void tell(std::size_t broker, PartitionKey log, const ToldCommit& told) {
         std::vector<ToldCommit>& commits = followers_.at(broker).commits[log];

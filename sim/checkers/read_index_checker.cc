@@ -2,6 +2,7 @@
 // position that it had when it read the request. A wrong confirmation harms a consumer only if a new leader or a purge comes just then.
 #include <fmt/format.h>
 
+#include "core/base/assert.h"
 #include "sim/checkers/follower_checkers.h"
 #include "sim/observe/follower_standing.h"
 
@@ -24,6 +25,20 @@ class ConfirmationsSound final : public Checker {
             const auto install = frame.as<peer::Install>();
             for (const peer::InstallBase& base : install.base)
                 terms_[install.leader_epoch].highest.try_emplace(base.log, base.end.last);
+        } else if (frame.op == peer::Op::INSTALLED) {
+            terms_[frame.as<peer::Installed>().leader_epoch].links[frame.conn].refused.clear();
+        } else if (frame.op == peer::Op::LOG_GAP) {
+            const auto gap = frame.as<peer::LogGap>();
+            Link& link = terms_[gap.leader_epoch].links[frame.conn];
+            if (gap.end != peer::TAKES_NOTHING) {
+                link.refused.erase(gap.log);
+            } else if (gap.log == METADATA_LOG || link.told.contains(gap.log)) {
+                link.refused.insert(gap.log);
+            }
+        } else if (frame.op == peer::Op::READ_INDEX) {
+            const auto request = frame.as<peer::ReadIndexRequest>();
+            Link& link = terms_[request.leader_epoch].links[frame.conn];
+            if (!link.refused.empty()) link.refused_before[request.number] = link.refused;
         }
     }
 
@@ -66,6 +81,9 @@ class ConfirmationsSound final : public Checker {
         std::map<std::uint64_t, Request> requests;  // by number
         std::map<PartitionKey, Sequence> told;
         std::size_t judged_count = 0;  // of the term's commits
+        // The logs of which the follower has said that it takes nothing: now, and ahead of each request.
+        std::set<PartitionKey> refused;
+        std::map<std::uint64_t, std::set<PartitionKey>> refused_before;
     };
     struct Term {
         // Beyond what the leader began with, in the order in which anybody heard of them.
@@ -88,6 +106,18 @@ class ConfirmationsSound final : public Checker {
         if (found == link.requests.end()) return;
         const Request request = found->second;
         link.requests.erase(link.requests.begin(), std::next(found));
+        const auto refusal = link.refused_before.extract(reply.number);
+        // A leader forgets the refusals of a log that it has deleted, or has closed after a fault.
+        const auto is_forgotten = [&](PartitionKey log) {
+            return world_.has_deleted(frame.from, log) || world_.has_disk_error(frame.from) ||
+                   world_.corruptions.affects(frame.from, log);
+        };
+        const bool refuses_log =
+            !refusal.empty() && !std::ranges::all_of(refusal.mapped(), is_forgotten);
+        MORTAR_SOMETIMES(refuses_log, "follower fetch: a follower that refuses a log asks");
+        const bool is_behind = world_.clocks_keep_margin &&
+                               standing_->is_behind(reply.leader_epoch, frame.to, request.read_at);
+        MORTAR_SOMETIMES(is_behind, "follower fetch: a follower that is far behind asks");
         if (!reply.is_confirmed) return;
         const auto seen = [&] {
             return Seen{fmt::format("broker{} confirms request {} of broker{} in leader_epoch {}",
@@ -97,9 +127,8 @@ class ConfirmationsSound final : public Checker {
         judge(!world_.clocks_keep_margin ||
                   !standing_->lacks_lease(reply.leader_epoch, request.read_at),
               "a leader confirms a fetch only under its lease", seen);
-        judge(!world_.clocks_keep_margin ||
-                  !standing_->is_behind(reply.leader_epoch, frame.to, request.read_at),
-              "a leader confirms a fetch only to a follower that is in sync", seen);
+        judge(!is_behind, "a leader confirms a fetch only to a follower that is in sync", seen);
+        judge(!refuses_log, "a leader confirms no fetch to a follower that refuses a log", seen);
         judge(reply.metadata_commit_seq >= request.metadata_commit_seq,
               "a confirmation names every mutation that was committed before its request", seen);
         for (; link.judged_count < request.commit_count; ++link.judged_count) {

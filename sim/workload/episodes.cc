@@ -34,8 +34,10 @@ Episodes::Episodes(RunState& state) {
         std::ranges::move(make_kafka_episodes(state), std::back_inserter(episodes_));
     if (has_kafka(params) && params["transactions"] != 0)
         std::ranges::move(make_transaction_episodes(state), std::back_inserter(episodes_));
-    if (fetch_source(params) != FetchFrom::LEADER)
+    if (fetch_source(params) != FetchFrom::LEADER) {
         episodes_.push_back(make_follower_episode(state));
+        episodes_.push_back(make_every_follower_episode(state));
+    }
     if (params["tiering"] != 0)
         std::ranges::move(make_archive_episodes(state), std::back_inserter(episodes_));
     if (params["commands"] != 0 && (state.has_faults() || state.options.pins.contains("commands")))

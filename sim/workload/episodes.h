@@ -33,6 +33,7 @@ std::unique_ptr<Episode> make_compaction_episode(RunState& state);
 std::unique_ptr<Episode> make_interruption_episode(RunState& state);
 std::unique_ptr<Episode> make_step_fault_episode(RunState& state);
 std::unique_ptr<Episode> make_follower_episode(RunState& state);
+std::unique_ptr<Episode> make_every_follower_episode(RunState& state);
 std::unique_ptr<Episode> make_share_reset_episode(RunState& state);
 std::unique_ptr<Episode> make_command_episode(RunState& state);
 std::unique_ptr<Episode> make_backup_episode(RunState& state);

@@ -1,8 +1,10 @@
-// 131: a leader takes only the steps that the operator has asked for, and changes the voters only once the step interval has passed.
+// 131: a leader takes only the steps that the operator has asked for, and changes the voters only once the step interval has passed,
+// and only if a majority of the present voters and of the next ones is sound as far as it can know.
 // A step is judged with its first INSTALL, whether or not it is ever established.
 #include <fmt/format.h>
 
 #include "sim/checkers/checkers.h"
+#include "sim/observe/follower_standing.h"
 
 namespace mortar::sim {
 namespace {
@@ -28,7 +30,13 @@ class StepsRequested final : public Checker {
         if (std::ranges::count(changes_, change) == 0) changes_.push_back(change);
     }
 
+    void on_append(const PeerFrameSent& frame, const AppendHead& append) override {
+        standing_.on_append(frame, append);
+    }
+    void on_peer_frame_read(const PeerFrameSent& frame) override { standing_.on_read(frame); }
+
     void on_peer_frame(const PeerFrameSent& frame) override {
+        standing_.on_sent(frame);
         if (frame.op != peer::Op::INSTALL) return;
         const auto install = frame.as<peer::Install>();
         if (!began_at_.try_emplace(install.leader_epoch, frame.now).second) return;
@@ -48,9 +56,16 @@ class StepsRequested final : public Checker {
         judge(on_fastest_clock(frame.now - began->second) >= step_interval_ ||
                   !world_.clocks_keep_margin,
               "the voters change only a step interval after the last election", seen);
+        const BrokerSet sound = ~standing_.weak_at_end(base->first, HEARTBEATS_AFTER_DECISION);
+        judge(!world_.clocks_keep_margin || (is_majority_of(sound, base->second.voters) &&
+                                             is_majority_of(sound, next.voters)),
+              "a step needs a sound majority of the present voters and of the next ones", seen);
     }
 
   private:
+    // A leader lets its requests finish for half a second, and then takes the step.
+    static constexpr std::size_t HEARTBEATS_AFTER_DECISION = 6;
+
     bool is_requested(const VoterHistory::Epoch& before, const VoterHistory::Epoch& after) const {
         const BrokerSet added = after.members() & ~before.members();
         const BrokerSet marked = leaving_in(after) & ~leaving_in(before);
@@ -83,6 +98,7 @@ class StepsRequested final : public Checker {
 
     const WorldView& world_;
     Duration step_interval_;
+    FollowerStanding standing_{world_};
     std::vector<MembershipChange> changes_;     // all that were sent
     std::map<LeaderEpoch, MonoTime> began_at_;  // its first INSTALL
 };

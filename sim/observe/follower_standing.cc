@@ -90,6 +90,23 @@ bool FollowerStanding::is_behind(LeaderEpoch leader_epoch, std::size_t follower,
 const char* FollowerStanding::find_weakness(LeaderEpoch leader_epoch, std::size_t follower,
                                             MonoTime since) {
     if (!world_.voters_in(leader_epoch)[follower]) return "is no voter";
+    return find_problem(leader_epoch, follower, since);
+}
+
+BrokerSet FollowerStanding::weak_at_end(LeaderEpoch leader_epoch, std::size_t heartbeat_count) {
+    const Term& term = terms_[leader_epoch];
+    BrokerSet weak;
+    if (term.heartbeats.empty()) return weak;
+    const std::size_t count = std::min(heartbeat_count, term.heartbeats.size());
+    const MonoTime since = term.heartbeats[term.heartbeats.size() - count].left_at;
+    for (std::size_t broker = 0; broker < world_.durable.size(); ++broker)
+        weak[broker] =
+            broker != term.leader && find_problem(leader_epoch, broker, since) != nullptr;
+    return weak;
+}
+
+const char* FollowerStanding::find_problem(LeaderEpoch leader_epoch, std::size_t follower,
+                                           MonoTime since) {
     if (is_behind(leader_epoch, follower, since)) return "is behind";
     const Term& term = terms_[leader_epoch];
     const Follower& known = term.followers[follower];

@@ -24,6 +24,8 @@ class FollowerStanding {
     bool is_behind(LeaderEpoch leader_epoch, std::size_t follower, MonoTime since);
     // Why the leader must not send consumers there, or null.
     const char* find_weakness(LeaderEpoch leader_epoch, std::size_t follower, MonoTime since);
+    // The followers that had such a weakness, other than being no voter, during all of the leader's last heartbeats.
+    BrokerSet weak_at_end(LeaderEpoch leader_epoch, std::size_t heartbeat_count);
     // It has been elected in some epoch.
     bool has_led(std::size_t broker) const { return leaders_[broker]; }
 
@@ -48,6 +50,8 @@ class FollowerStanding {
 
         std::ptrdiff_t heartbeats_between(MonoTime from, MonoTime until) const;
     };
+
+    const char* find_problem(LeaderEpoch leader_epoch, std::size_t follower, MonoTime since);
 
     const WorldView& world_;
     std::map<LeaderEpoch, Term> terms_;

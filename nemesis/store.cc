@@ -43,12 +43,14 @@ class StoreNemesis : public Nemesis {
     virtual bool strike(const FaultScene& scene, SimNode& node, Duration duration,
                         Rng& rng) const = 0;
 
-    // Mostly the store itself is at fault, and otherwise the way from one node to it.
+    // Mostly the store itself is at fault, and otherwise the way to it from one node, or from all that follow the leader.
     static std::vector<SimStore*> draw_struck(const FaultScene& scene, SimNode& node, Rng& rng) {
         if (rng.one_in(3)) return {node.store()};
+        const SimNode* spared =
+            scene.control.leader && rng.one_in(3) ? scene.control.leader() : nullptr;
         std::vector<SimStore*> all;
         for (const auto& each : scene.world.nodes()) {
-            if (each->store() != nullptr) all.push_back(each->store());
+            if (each->store() != nullptr && each.get() != spared) all.push_back(each->store());
         }
         return all;
     }

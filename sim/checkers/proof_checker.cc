@@ -89,6 +89,8 @@ class ProvedFirst final : public StoreChecker {
 
     void judge_reply(const PeerFrameSent& frame, const peer::ProveReply& reply) {
         const auto asked = questions_.extract({frame.to, frame.from, reply.number});
+        MORTAR_SOMETIMES(reply.outcome == peer::ProofOutcome::FAILED,
+                         "objects: a voter's store fails while the leader's works");
         if (asked.empty() || reply.outcome != peer::ProofOutcome::PROVED) return;
         const Question& question = asked.mapped();
         judge(reads_[{question.name, frame.from}].end_at >= question.asked_at,
@@ -114,6 +116,12 @@ class ProvedFirst final : public StoreChecker {
             if (entry == nullptr || entry->last <= after.value)
                 return;  // checker 151 reports the first
             if (entry->first > step.local_after.value) continue;
+            const MonoTime first_step_at =
+                first_steps_.try_emplace({entry->name, step.leader_epoch}, scene_.world.now())
+                    .first->second;
+            MORTAR_SOMETIMES(
+                first_step_at < oldest,
+                "objects: more records of one leave after its first proof has expired");
             BrokerSet readers;
             std::size_t reader_count = 0;  // at any time
             for (std::size_t broker = 0; broker < scene_.brokers.size(); ++broker) {
@@ -158,6 +166,7 @@ class ProvedFirst final : public StoreChecker {
     std::map<std::tuple<std::size_t, std::size_t, std::uint64_t>, Question> questions_;
     std::map<LeaderEpoch, MonoTime> began_at_;  // of its election; a sole voter's is not seen
     std::map<LeaderEpoch, std::size_t> leaders_;
+    std::map<std::pair<std::string, LeaderEpoch>, MonoTime> first_steps_;  // by object and term
     std::map<MutationId, MonoTime> written_at_;  // when any metadata log first reached it
     std::map<PartitionKey, Sequence> judged_;    // local starts, by source
 };

@@ -1,10 +1,12 @@
 // An operator keeps a topic's history in the object store, with small local limits. While the faults last, it publishes, changes
 // the limits, stops and resumes the uploads, turns object storage off and on, purges, and fills and deletes a second topic.
-// It purges a third one after each upload.
-// Disks become short of space, so that messages leave them whatever the limits. A copy of the cluster is given up at the end.
+// It purges a third one after each upload. A fourth gets a message a second, so that its local start creeps through each object.
+// Disks become short of space, so that messages leave them whatever the limits, and followers lose the store.
+// A copy of the cluster is given up at the end.
 // With tiering=2 it also moves the topics of the other workloads to the store, so that all their clients and checkers meet it.
 // The first topic stays, so that the end of the run and the drills meet it.
 #include "core/client/producer.h"
+#include "io-sim/sim_store.h"
 #include "sim/checkers/tier_checkers.h"
 #include "sim/workload/archive.h"
 #include "sim/workload/job_queue.h"
@@ -25,6 +27,9 @@ class ArchiveEpisode final : public Episode {
   private:
     static constexpr const char* BRIEF_TOPIC = "archive-brief";
     static constexpr const char* PURGED_TOPIC = "archive-purged";
+    static constexpr const char* QUIET_TOPIC = "archive-quiet";
+    // More than two lifetimes of a proof.
+    static constexpr Duration QUIET_LOCAL_AGE = seconds(10);
 
     Result<void> run(Fiber& fiber) override {
         MORTAR_TRY(raise_format(fiber));
@@ -35,7 +40,9 @@ class ArchiveEpisode final : public Episode {
         archive_->partition_count = partition_count;
         purged_log_ = {MORTAR_TRY(create(fiber, PURGED_TOPIC, 1)), PartitionIndex(0)};
         MORTAR_TRY(publish(fiber, PURGED_TOPIC));
+        MORTAR_TRY(create_quiet_topic(fiber));
         while (faults_on()) {
+            if (state_.world.now() >= trickled_at_ + seconds(1)) MORTAR_TRY(trickle(fiber));
             MORTAR_TRY(step(fiber));
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 200))));
         }
@@ -44,6 +51,9 @@ class ArchiveEpisode final : public Episode {
         MORTAR_TRY(configure(fiber, Archive::TOPIC, draw_local_limits()));
         while (archive_->client_count > 0)
             MORTAR_TRY(sleep(fiber, milliseconds(200)));
+        MORTAR_TRY(sleep(
+            fiber, std::max(trickled_at_ + QUIET_LOCAL_AGE - state_.world.now(), Duration{})));
+        MORTAR_TRY(delete_topic(fiber, QUIET_TOPIC));
         if (lacks_space_) MORTAR_TRY(expect_space_to_be_freed(fiber));
         if (state_.has_copy()) MORTAR_TRY(adopt_objects(fiber));
         producer_.close(fiber);
@@ -55,6 +65,7 @@ class ArchiveEpisode final : public Episode {
         if (state_.params["tiering"] == 2) MORTAR_TRY(move_another_topic(fiber));
         if (lacks_space_ && rng_.one_in(20))
             set_short_of_space(*state_.brokers[rng_.below(state_.brokers.size())], rng_.one_in(2));
+        if (state_.has_faults() && rng_.one_in(15)) cut_off_a_follower();
         if (has_object_to_purge()) return purge_and_refill(fiber);
         if (rng_.one_in(40)) return configure(fiber, Archive::TOPIC, draw_settings());
         if (rng_.one_in(25)) return create_or_delete_brief_topic(fiber);
@@ -67,6 +78,19 @@ class ArchiveEpisode final : public Episode {
             client::create_topic(fiber, env_, link_, topic, partition_count, after(patience())));
         MORTAR_TRY(configure(fiber, topic, draw_local_limits()));
         return created.topic_id;
+    }
+
+    Result<void> create_quiet_topic(Fiber& fiber) {
+        MORTAR_TRY(client::create_topic(fiber, env_, link_, QUIET_TOPIC, 1, after(patience())));
+        return configure(fiber, QUIET_TOPIC,
+                         {{"remote.storage.enable", "true"},
+                          {"local.retention.ms", std::to_string(QUIET_LOCAL_AGE.to_ms())}});
+    }
+
+    Result<void> trickle(Fiber& fiber) {
+        trickled_at_ = state_.world.now();
+        return producer_.send_async(fiber, QUIET_TOPIC, {"", next_value()},
+                                    [](const Result<client::Published>&) {});
     }
 
     bool has_object_to_purge() const {
@@ -145,6 +169,20 @@ class ArchiveEpisode final : public Episode {
         }
         MORTAR_TRY(client::manage(fiber, env_, link_, Archive::TOPIC, request, after(patience())));
         return {};
+    }
+
+    // Random outages seldom meet a proof, because they mostly stop the uploads too. This one comes while the leader works.
+    void cut_off_a_follower() {
+        BrokerNode& broker = *state_.brokers[rng_.below(state_.brokers.size())];
+        SimStore& store = *broker.node().store();
+        const MonoTime until = state_.world.now() + milliseconds(rng_.between(1'000, 3'000));
+        if (!state_.is_cluster() || broker.replica_view().is_leader ||
+            store.outage() != StoreOutage::NONE || until >= state_.faults_end)
+            return;
+        store.set_outage(StoreOutage::REFUSES);
+        state_.world.at(until, [&store] {
+            if (store.outage() == StoreOutage::REFUSES) store.set_outage(StoreOutage::NONE);
+        });
     }
 
     // It leaves a disk alone that a fault has made smaller.
@@ -232,6 +270,7 @@ class ArchiveEpisode final : public Episode {
     bool removes_;
     bool lacks_space_ = rng_.one_in(3);
     bool has_brief_topic_ = false;
+    MonoTime trickled_at_;
     PartitionKey purged_log_;
     Sequence purged_through_;
     std::set<TopicId> moved_;

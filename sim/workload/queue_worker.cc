@@ -42,6 +42,7 @@ Result<void> QueueWorker::keep_membership(Fiber& fiber) {
     while (!queue_.is_over) {
         if (!member_) subscribe();
         if (member_ && !is_hanging_ && rng_.one_in(2)) heartbeat(wire::HeartbeatState::ACTIVE);
+        if (!given_up_.empty() && at_times(2)) acknowledge_late();
         pull();
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(100, 700))));
     }
@@ -122,6 +123,7 @@ void QueueWorker::end_membership() {
     ++membership_;
     assigned_.clear();
     inbox_.clear();
+    given_up_.clear();
     is_pulling_ = false;
     report_idleness();
 }
@@ -205,6 +207,8 @@ Result<void> QueueWorker::misbehave(Fiber& fiber, const Delivery& delivery) {
             sleep(fiber, rng_.one_in(20) ? seconds(11) : queue_.lease * rng_.between(5, 25) / 10));
         is_hanging_ = false;
         return run_job(fiber, delivery);
+    } else if (delivery.membership == membership_) {
+        given_up_.push_back(delivery);
     }
     return {};
 }
@@ -216,6 +220,15 @@ void QueueWorker::acknowledge(const Delivery& delivery) {
         queue_.checkers.on_acknowledged(where, sequence);
     });
     pull();
+}
+
+// By now the job may be in its backoff, delayed, ready, with another worker, dead or settled.
+void QueueWorker::acknowledge_late() {
+    const auto drawn = given_up_.begin() + rng_.between(0, std::ssize(given_up_) - 1);
+    const Delivery delivery = std::move(*drawn);
+    given_up_.erase(drawn);
+    MORTAR_SOMETIMES(true, "queue: a worker acknowledges a job that it has given up");
+    acknowledge(delivery);
 }
 
 void QueueWorker::give_back(const Delivery& delivery) {
@@ -236,7 +249,11 @@ void QueueWorker::give_back(const Delivery& delivery) {
     send(wire::Op::NACK, nack, [has_delay = nack.delay_ms.has_value()] {
         MORTAR_SOMETIMES(has_delay, "queue: a NACK with a delay gets its OK");
     });
-    if (rng_.one_in(10)) acknowledge(delivery);
+    if (rng_.one_in(10)) {
+        acknowledge(delivery);
+    } else if (rng_.one_in(3) && delivery.membership == membership_) {
+        given_up_.push_back(delivery);
+    }
     pull();
 }
 

@@ -45,6 +45,7 @@ class QueueWorker final : private client::LinkHandler {
     void pull();
     void heartbeat(wire::HeartbeatState state);
     void acknowledge(const Delivery& delivery);
+    void acknowledge_late();
     void give_back(const Delivery& delivery);
     void end_membership();
     void crash();
@@ -65,6 +66,7 @@ class QueueWorker final : private client::LinkHandler {
     GroupId group_id_;
     std::set<PartitionIndex> assigned_;
     std::deque<Delivery> inbox_;
+    std::vector<Delivery> given_up_;  // of this membership, which it may yet acknowledge
     Event has_work_;
 
     bool is_pulling_ = false;

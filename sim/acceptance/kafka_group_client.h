@@ -3,7 +3,7 @@
 // Errors: those of the connection. Kafka's error codes are results, so that a test can expect one.
 #pragma once
 
-#include "sim/base/kafka_group_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/drill/drill_cluster.h"
 #include "sim/image/kafka_batch.h"
 #include "sim/workload/kafka_connection.h"
@@ -17,29 +17,28 @@ class KafkaGroupClient {
     // These use partition 0.
     // Returns its base offset.
     Result<std::int64_t> produce(const std::string& topic, const kafka_wire::Batch& batch);
-    Result<kafka_wire::Produce::Stored> try_produce(const std::string& topic,
-                                                    const kafka_wire::Batch& batch);
-    Result<kafka_wire::InitProducerId::Response> init_transactions(const std::string& id);
+    Result<kafka_wire::ProduceResponse::Partition> try_produce(const std::string& topic,
+                                                               const kafka_wire::Batch& batch);
+    Result<kafka_wire::InitProducerIdResponse> init_transactions(const std::string& id);
     Result<std::vector<kafka_wire::Batch>> fetch(const std::string& topic, std::int64_t offset);
-    Result<kafka_wire::OffsetCommit::Committed> try_commit(const std::string& group,
-                                                           const std::string& topic,
-                                                           std::int64_t offset);
+    Result<kafka_wire::PartitionCode> try_commit(const std::string& group, const std::string& topic,
+                                                 std::int64_t offset);
     Result<void> commit(const std::string& group, const std::string& topic, std::int64_t offset);
-    Result<kafka_wire::OffsetFetch::Committed> committed(const std::string& group,
-                                                         const std::string& topic);
+    Result<kafka_wire::OffsetFetchResponse::Partition> committed(const std::string& group,
+                                                                 const std::string& topic);
 
     // As a new member.
-    Result<kafka_wire::JoinGroup::Response> join(const std::string& group,
-                                                 std::vector<std::string> topics,
-                                                 Duration session_timeout = seconds(600));
+    Result<kafka_wire::JoinGroupResponse> join(const std::string& group,
+                                               std::vector<std::string> topics,
+                                               Duration session_timeout = seconds(600));
     // As the leader of a group without other members. It takes partition 0.
-    Result<void> sync(const kafka_wire::Membership& member, const std::string& topic);
-    Result<void> leave(const kafka_wire::Membership& member);
+    Result<void> sync(const kafka_wire::MemberClaim& member, const std::string& topic);
+    Result<void> leave(const kafka_wire::MemberClaim& member);
     Result<std::size_t> member_count(const std::string& group);
 
   private:
     template <class Request>
-    Result<typename Request::Response> call(const Request& request);
+    Result<kafka_wire::ResponseTo<Request>> call(const Request& request);
 
     DrillCluster& cluster_;
     SimNode& node_;

@@ -81,12 +81,12 @@ Result<void> kafka_groups_keep_tokens_apart(DrillCluster& cluster, TestClient& c
     KafkaGroupClient root(cluster);
     const auto expect_denied = [&cluster](const auto& response, const std::string& what) {
         return cluster.expect(
-            response.ok() && response->error == kafka_wire::GROUP_AUTHORIZATION_FAILED,
+            response.ok() && response->code == kafka_wire::GROUP_AUTHORIZATION_FAILED,
             "a token cannot " + what);
     };
-    const auto expect_alone = [&cluster](const Result<kafka_wire::JoinGroup::Response>& joined) {
+    const auto expect_alone = [&cluster](const Result<kafka_wire::JoinGroupResponse>& joined) {
         return cluster.expect(
-            joined.ok() && joined->error == kafka_wire::NO_ERROR && joined->members.size() == 1,
+            joined.ok() && joined->code == kafka_wire::NO_ERROR && joined->members.size() == 1,
             "a consumer leads the group of its topic");
     };
     MORTAR_TRY(expect_denied(stranger.join("billing", {"other"}), "take a reserved name"));
@@ -168,7 +168,7 @@ Result<void> accept_corrupt_offsets(Site& site) {
         cluster.wait(seconds(2));
         for (std::int64_t i = 0; i < COMMIT_COUNT; ++i) {
             const auto found = MORTAR_TRY(kafka.committed(group(i), "orders"));
-            MORTAR_TRY(cluster.expect(found.error == kafka_wire::NO_ERROR &&
+            MORTAR_TRY(cluster.expect(found.code == kafka_wire::NO_ERROR &&
                                           (found.offset == i || (i == lost && found.offset == -1)),
                                       "a corrupt commit costs no other"));
         }

@@ -218,19 +218,20 @@ class ObjectStorageTest {
     }
 
     // The offsets are by topic.
-    Result<std::map<std::string, kafka_wire::Fetch::Fetched>> fetch(
+    Result<std::map<std::string, kafka_wire::FetchResponse::Partition>> fetch(
         const std::map<std::string, Sequence>& positions, std::int32_t wait_ms) {
         SimNode& node =
             cluster_.world().add_node(fmt::format("fetcher{}", cluster_.world().nodes().size()));
         const BrokerNode& leader = *MORTAR_TRY(cluster_.await_leader(HEALED_SERVICE_WITHIN));
-        kafka_wire::Fetch request{.wait_ms_max = wait_ms, .bytes_max = 1 << 20};
+        kafka_wire::FetchRequest request{
+            .wait_ms_max = wait_ms, .bytes_min = 1, .bytes_max = 1 << 20};
         for (const auto& [topic, position] : positions)
             kafka_wire::add_partition(request.topics, topic,
                                       {0, static_cast<std::int64_t>(position.value) - 1, 1 << 20});
-        std::map<std::string, kafka_wire::Fetch::Fetched> fetched;
+        std::map<std::string, kafka_wire::FetchResponse::Partition> fetched;
         const auto ask = [&](Fiber& fiber) -> Result<void> {
             KafkaConnection connection(node, rng_);
-            connection.draw_version(kafka_wire::Fetch::API, 6, 12);
+            connection.draw_version(kafka_wire::api::FETCH, 6, 12);
             MORTAR_TRY(
                 connection.open(fiber, kafka_address(leader.index(), cluster_.brokers().size())));
             auto response = MORTAR_TRY(connection.call(fiber, request, milliseconds(wait_ms)));
@@ -243,13 +244,13 @@ class ObjectStorageTest {
     }
 
     Result<void> expect_storage_error(TieredTopic& topic, Sequence unreadable) {
-        constexpr std::int16_t KAFKA_STORAGE_ERROR = 56;
         const auto fetched =
             MORTAR_TRY(fetch({{topic.name(), unreadable}}, 2'000)).at(topic.name());
-        return cluster_.expect(fetched.error == KAFKA_STORAGE_ERROR && fetched.batches.empty(),
-                               fmt::format("a fetch of a lost object gets KAFKA_STORAGE_ERROR, "
-                                           "and not {}",
-                                           fetched.error));
+        return cluster_.expect(
+            fetched.code == kafka_wire::KAFKA_STORAGE_ERROR && fetched.batches.empty(),
+            fmt::format("a fetch of a lost object gets KAFKA_STORAGE_ERROR, "
+                        "and not {}",
+                        fetched.code));
     }
 
     Result<void> outlast_outage(TieredTopic& topic) {
@@ -294,9 +295,8 @@ class ObjectStorageTest {
         MORTAR_TRY(cluster_.expect(
             !fetched.at(local).batches.empty() && cluster_.world().now() < asked_at + seconds(1),
             "a fetch returns its local records while another partition waits for the store"));
-        return cluster_.expect(
-            Got(fetched.at(cold.name()).error) != kafka_wire::OFFSET_OUT_OF_RANGE,
-            "an outage of the store resets no consumer");
+        return cluster_.expect(Got(fetched.at(cold.name()).code) != kafka_wire::OFFSET_OUT_OF_RANGE,
+                               "an outage of the store resets no consumer");
     }
 
     Result<void> expect_limit_without_store() {

@@ -52,28 +52,30 @@ class EagerProducer {
                                fmt::format("{} stores each record once: {} for {} sent",
                                            node_.name(), end_offset_, count));
     }
-    const std::vector<std::int16_t>& errors() const { return errors_; }
+    const std::vector<kafka_wire::Code>& errors() const { return errors_; }
 
   private:
     Result<void> connect(Fiber& fiber, const BrokerNode& leader) {
         MORTAR_TRY(
             connection_.open(fiber, kafka_address(leader.index(), cluster_.brokers().size())));
         if (sender_.needs_id())
-            sender_.set_id(
-                MORTAR_TRY(connection_.call(fiber, kafka_wire::InitProducerId{})).producer_id);
+            sender_.set_id(MORTAR_TRY(connection_.call(fiber,
+                                                       kafka_wire::InitProducerIdRequest{
+                                                           .transaction_timeout_ms = INT32_MAX}))
+                               .producer_id);
         return {};
     }
 
     Result<void> flush(Fiber& fiber, Duration pause) {
         while (!sender_.is_idle()) {
-            if (std::optional<kafka_wire::Produce> request = sender_.next_request()) {
+            if (std::optional<kafka_wire::ProduceRequest> request = sender_.next_request()) {
                 MORTAR_TRY(connection_.send(fiber, std::move(*request)));
                 MORTAR_TRY(node_.scheduler().sleep_until(
                     fiber, node_.clock().now() + std::exchange(pause, {})));
                 continue;
             }
             const auto response =
-                MORTAR_TRY(connection_.receive<kafka_wire::Produce>(fiber, NEVER));
+                MORTAR_TRY(connection_.receive<kafka_wire::ProduceRequest>(fiber, NEVER));
             const KafkaSender::Outcome outcome = sender_.on_response(response).at(0);
             MORTAR_TRY(cluster_.expect(
                 !outcome.is_fatal,
@@ -96,7 +98,7 @@ class EagerProducer {
     Result<void> outcome_;
     bool is_done_ = false;
     std::int64_t end_offset_ = 0;
-    std::vector<std::int16_t> errors_;
+    std::vector<kafka_wire::Code> errors_;
 };
 
 Result<void> expect_only_slowed(DrillCluster& cluster, std::list<EagerProducer>& producers,

@@ -53,7 +53,7 @@ class StateMemoryTest {
     static constexpr std::uint64_t GROUP_BYTES_MIN = 512;
     static constexpr std::uint64_t ID_BYTES_MIN = 512;
     static constexpr std::uint64_t PRODUCER_BYTES_MIN = 32;
-    using Outcome = Result<std::int16_t>;
+    using Outcome = Result<kafka_wire::Code>;
 
     static kafka_wire::Batch batch_of(std::int64_t producer_id, std::int32_t number) {
         kafka_wire::Batch batch{producer_id, 0, number};
@@ -61,15 +61,15 @@ class StateMemoryTest {
         return batch;
     }
     Outcome produce(const std::string& topic, std::int64_t producer_id, std::int32_t number) {
-        return MORTAR_TRY(kafka_.try_produce(topic, batch_of(producer_id, number))).error;
+        return MORTAR_TRY(kafka_.try_produce(topic, batch_of(producer_id, number))).status.code;
     }
     Outcome commit(const std::string& group) {
-        return MORTAR_TRY(kafka_.try_commit(group, "calm", 0)).error;
+        return MORTAR_TRY(kafka_.try_commit(group, "calm", 0)).code;
     }
-    Outcome init(const std::string& id) { return MORTAR_TRY(kafka_.init_transactions(id)).error; }
+    Outcome init(const std::string& id) { return MORTAR_TRY(kafka_.init_transactions(id)).code; }
 
     Result<void> expect_taken(const Outcome& outcome, const char* rule) {
-        const std::int16_t error = MORTAR_TRY(outcome);
+        const kafka_wire::Code error = MORTAR_TRY(outcome);
         return cluster_.expect(Got(error) == kafka_wire::NO_ERROR,
                                fmt::format("{}, but the error is {}", rule, error));
     }

@@ -4,7 +4,7 @@
 #include <deque>
 
 #include "sim/availability/steady_client.h"
-#include "sim/base/kafka_group_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/workload/kafka_route.h"
 #include "sim/workload/kafka_sender.h"
 #include "sim/workload/replica_fetcher.h"
@@ -48,8 +48,8 @@ class SteadyKafkaClient : public SteadyClient {
         return route_.connect_to_leader(fiber, leader_, traffic_.plan().topic);
     }
     template <class Request>
-    Result<typename Request::Response> call(Fiber& fiber, KafkaConnection& connection,
-                                            Request request) {
+    Result<kafka_wire::ResponseTo<Request>> call(Fiber& fiber, KafkaConnection& connection,
+                                                 Request request) {
         MORTAR_TRY(connection.send(fiber, std::move(request)));
         return connection.receive<Request>(fiber, now() + REQUEST_TIMEOUT);
     }
@@ -75,19 +75,21 @@ class SteadyKafkaProducer final : public SteadyKafkaClient {
     Result<void> step(Fiber& fiber) override {
         MORTAR_TRY(find_leader(fiber));
         if (sender_.needs_id()) {
-            const auto given = MORTAR_TRY(call(fiber, leader_, kafka_wire::InitProducerId{}));
-            MORTAR_TRY(check_kafka_error("InitProducerId", given.error));
+            const auto given = MORTAR_TRY(
+                call(fiber, leader_,
+                     kafka_wire::InitProducerIdRequest{.transaction_timeout_ms = INT32_MAX}));
+            MORTAR_TRY(check_kafka_error("InitProducerId", given.code));
             sender_.set_id(given.producer_id);
         }
         enqueue_offers();
-        while (std::optional<kafka_wire::Produce> request = sender_.next_request()) {
+        while (std::optional<kafka_wire::ProduceRequest> request = sender_.next_request()) {
             deadlines_.push_back(now() + REQUEST_TIMEOUT);
             MORTAR_TRY(leader_.send(fiber, std::move(*request)));
         }
         const MonoTime wake_at = next_offer_on(node_, traffic_);
         if (deadlines_.empty()) return node_.scheduler().sleep_until(fiber, wake_at);
-        const auto response =
-            leader_.receive<kafka_wire::Produce>(fiber, std::min(deadlines_.front(), wake_at));
+        const auto response = leader_.receive<kafka_wire::ProduceRequest>(
+            fiber, std::min(deadlines_.front(), wake_at));
         if (response.is(ErrorCode::TIMED_OUT) && wake_at < deadlines_.front()) return {};
         if (!response.ok()) return response.error();
         deadlines_.pop_front();
@@ -114,7 +116,7 @@ class SteadyKafkaProducer final : public SteadyKafkaClient {
     Result<void> on_outcome(Fiber& fiber, const KafkaSender::Outcome& outcome) {
         if (outcome.is_fatal)
             return make_error(ErrorCode::DAMAGED, "Produce gets the fatal Kafka error " +
-                                                      std::to_string(outcome.error));
+                                                      fmt::to_string(outcome.error));
         if (outcome.error == kafka_wire::NO_ERROR) {
             // The consumer verifies that each offset holds the message of that number.
             const auto last = static_cast<std::size_t>(outcome.end_offset - 1);
@@ -168,43 +170,49 @@ class SteadyKafkaConsumer final : public SteadyKafkaClient {
 
     Result<void> join(Fiber& fiber) {
         const std::string& topic = traffic_.plan().topic;
-        const kafka_wire::JoinGroup request{
-            .member = member_,
+        const kafka_wire::JoinGroupRequest request{
+            .group = member_.group,
             .session_timeout_ms = SESSION_TIMEOUT_MS,
             .rebalance_timeout_ms = SESSION_TIMEOUT_MS,
+            .member = member_.member,
+            .protocol_type = "consumer",
             .protocols = {{"range", kafka_wire::encode(kafka_wire::Subscription{{topic}})}}};
         const auto joined = MORTAR_TRY(call(fiber, coordinator_, request));
-        if (joined.error == kafka_wire::NO_ERROR || joined.error == kafka_wire::MEMBER_ID_REQUIRED)
-            member_.member_id = joined.member_id;
-        if (joined.error == kafka_wire::MEMBER_ID_REQUIRED) return {};
-        if (joined.error != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.error);
+        if (joined.code == kafka_wire::NO_ERROR || joined.code == kafka_wire::MEMBER_ID_REQUIRED)
+            member_.member.member_id = joined.member_id;
+        if (joined.code == kafka_wire::MEMBER_ID_REQUIRED) return {};
+        if (joined.code != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.code);
         member_.generation = joined.generation;
         kafka_wire::Assignment all;
         kafka_wire::add_partition(all.topics, topic, 0);
-        const kafka_wire::SyncGroup sync{member_,
-                                         {{member_.member_id, kafka_wire::encode(all)}},
-                                         request.protocol_type,
-                                         joined.protocol};
-        const std::int16_t error = MORTAR_TRY(call(fiber, coordinator_, sync)).head.error;
+        const kafka_wire::SyncGroupRequest sync{
+            member_,
+            {{member_.member.member_id, kafka_wire::encode(all)}},
+            request.protocol_type,
+            joined.protocol};
+        const kafka_wire::Code error = MORTAR_TRY(call(fiber, coordinator_, sync)).code;
         is_member_ = error == kafka_wire::NO_ERROR;
         return on_group_error("SyncGroup", error);
     }
 
     Result<void> heartbeat(Fiber& fiber) {
         next_heartbeat_at_ = now() + HEARTBEAT_EVERY;
-        const auto response = MORTAR_TRY(call(fiber, coordinator_, kafka_wire::Heartbeat{member_}));
-        return on_group_error("Heartbeat", response.error);
+        const auto response =
+            MORTAR_TRY(call(fiber, coordinator_, kafka_wire::HeartbeatRequest{member_}));
+        return on_group_error("Heartbeat", response.code);
     }
 
     Result<void> fetch(Fiber& fiber) {
         constexpr auto BYTES_MAX = static_cast<std::int32_t>(STEADY_BATCH_BYTES);
-        kafka_wire::Fetch request{.wait_ms_max = FETCH_WAIT_MS, .bytes_max = BYTES_MAX};
+        kafka_wire::FetchRequest request{
+            .wait_ms_max = FETCH_WAIT_MS, .bytes_min = 1, .bytes_max = BYTES_MAX};
         kafka_wire::add_partition(request.topics, traffic_.plan().topic,
                                   {0, position(), BYTES_MAX});
         const auto response = MORTAR_TRY(fetcher_.fetch(fiber, leader_, std::move(request)));
-        MORTAR_TRY(check_kafka_error("Fetch", response.error));
-        const kafka_wire::Fetch::Fetched& fetched = response.topics.at(0).partitions.at(0);
-        MORTAR_TRY(check_kafka_error("Fetch", fetched.error));
+        MORTAR_TRY(check_kafka_error("Fetch", response.code));
+        const kafka_wire::FetchResponse::Partition& fetched =
+            response.topics.at(0).partitions.at(0);
+        MORTAR_TRY(check_kafka_error("Fetch", fetched.code));
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");
         for (const kafka_wire::Batch& batch : *batches) {
@@ -216,21 +224,21 @@ class SteadyKafkaConsumer final : public SteadyKafkaClient {
     }
 
     Result<void> commit(Fiber& fiber) {
-        kafka_wire::OffsetCommit request{member_};
+        kafka_wire::OffsetCommitRequest request{member_};
         kafka_wire::add_partition(request.topics, traffic_.plan().topic, {0, position()});
         const auto response = MORTAR_TRY(call(fiber, coordinator_, std::move(request)));
-        const std::int16_t error = response.topics.at(0).partitions.at(0).error;
+        const kafka_wire::Code error = response.topics.at(0).partitions.at(0).code;
         if (error == kafka_wire::NO_ERROR) traffic_.on_settled();
         return on_group_error("OffsetCommit", error);
     }
 
     // An error that calls for a new JoinGroup is no failure.
-    Result<void> on_group_error(const char* api, std::int16_t error) {
+    Result<void> on_group_error(const char* api, kafka_wire::Code error) {
         if (error != kafka_wire::UNKNOWN_MEMBER_ID && error != kafka_wire::ILLEGAL_GENERATION &&
             error != kafka_wire::REBALANCE_IN_PROGRESS)
             return check_kafka_error(api, error);
         is_member_ = false;
-        if (error == kafka_wire::UNKNOWN_MEMBER_ID) member_.member_id.clear();
+        if (error == kafka_wire::UNKNOWN_MEMBER_ID) member_.member.member_id.clear();
         return {};
     }
 
@@ -239,7 +247,7 @@ class SteadyKafkaConsumer final : public SteadyKafkaClient {
 
     ReplicaFetcher fetcher_;
     KafkaConnection coordinator_{node_, rng_};
-    kafka_wire::Membership member_{traffic_.plan().topic};
+    kafka_wire::MemberClaim member_{traffic_.plan().topic};
     bool is_member_ = false;
     MonoTime next_heartbeat_at_;
 };

@@ -1,95 +1,98 @@
-// kafka_api: what all Kafka messages of the simulator share: versions, error codes, lists of partitions, and the request frame.
-// Source: the message definitions of Apache Kafka.
+// kafka_api: what all Kafka messages of the simulator share: versions, error codes, constants and lists of partitions.
 #pragma once
 
-#include "sim/base/kafka_coder.h"
+#include <map>
+
+#include "core/kafka/protocol/apis.h"
+#include "core/kafka/protocol/messages/common.h"
+
+namespace mortar::kafka {
+// fmt prints a code as its number.
+inline std::int16_t format_as(Code code) {
+    return static_cast<std::int16_t>(code);
+}
+}  // namespace mortar::kafka
 
 namespace mortar::sim::kafka_wire {
+
+using kafka::BrokerAddress, kafka::Code, kafka::Status, kafka::Uuid;
+using kafka::NO_LEADER_EPOCH, kafka::OPERATIONS_OMITTED, kafka::READ_UNCOMMITTED;
+using kafka::nullable, kafka::since, kafka::until, kafka::Versions;
+using enum kafka::Code;
+inline constexpr Code NO_ERROR = Code::NONE;
+
+using NullableString = std::optional<std::string>;
+
+// The topic ids that a client has been told. Messages hold names in every version, and the codec translates.
+class TopicIds {
+  public:
+    // Ignores the zero id.
+    void learn(const std::string& name, Uuid id);
+    // Zero and empty if unknown.
+    Uuid id_of(const std::string& name) const;
+    std::string name_of(Uuid id) const;
+    bool empty() const { return ids_.empty(); }
+
+  private:
+    std::map<std::string, Uuid> ids_;
+    std::map<Uuid, std::string> names_;
+};
+
+Uuid make_uuid(std::int64_t high, std::int64_t low);
+
+struct Encoding {
+    int version = 0;
+    bool is_flexible = false;
+    const TopicIds* topic_ids = nullptr;  // null in versions that name topics
+};
+
+inline constexpr std::int16_t NEVER_FLEXIBLE = INT16_MAX;
+inline constexpr std::int16_t NEVER_BY_ID = INT16_MAX;
+
+// The first version in which lists of partitions have the ids of their topics.
+constexpr std::int16_t first_with_topic_ids(kafka::ApiKey key) {
+    using enum kafka::ApiKey;
+    if (key == PRODUCE || key == FETCH) return 13;
+    if (key == OFFSET_COMMIT || key == OFFSET_FETCH) return 10;
+    if (key == TXN_OFFSET_COMMIT) return 6;
+    const bool is_modern = key == CONSUMER_GROUP_HEARTBEAT || key == CONSUMER_GROUP_DESCRIBE ||
+                           (key >= SHARE_GROUP_HEARTBEAT && key <= SHARE_ACKNOWLEDGE);
+    return is_modern ? 0 : NEVER_BY_ID;
+}
 
 struct Api {
     const char* name;
     std::int16_t key;
     std::int16_t version_min;
     std::int16_t version_max;
-    std::int16_t flexible_since = INT16_MAX;
-    std::int16_t topic_ids_since = INT16_MAX;
+    std::int16_t flexible_since;
+    std::int16_t topic_ids_since = first_with_topic_ids(kafka::ApiKey{key});
 
     Encoding encoding(int version, const TopicIds& ids) const {
         return {version, version >= flexible_since, version >= topic_ids_since ? &ids : nullptr};
     }
 };
 
-// Error codes.
-inline constexpr std::int16_t UNKNOWN_SERVER_ERROR = -1;
-inline constexpr std::int16_t NO_ERROR = 0;
-inline constexpr std::int16_t OFFSET_OUT_OF_RANGE = 1;
-inline constexpr std::int16_t CORRUPT_MESSAGE = 2;
-inline constexpr std::int16_t UNKNOWN_TOPIC_OR_PARTITION = 3;
-inline constexpr std::int16_t LEADER_NOT_AVAILABLE = 5;
-inline constexpr std::int16_t NOT_LEADER_OR_FOLLOWER = 6;
-inline constexpr std::int16_t REQUEST_TIMED_OUT = 7;
-inline constexpr std::int16_t MESSAGE_TOO_LARGE = 10;
-inline constexpr std::int16_t OFFSET_METADATA_TOO_LARGE = 12;
-inline constexpr std::int16_t COORDINATOR_LOAD_IN_PROGRESS = 14;
-inline constexpr std::int16_t COORDINATOR_NOT_AVAILABLE = 15;
-inline constexpr std::int16_t NOT_COORDINATOR = 16;
-inline constexpr std::int16_t INVALID_TOPIC_EXCEPTION = 17;
-inline constexpr std::int16_t NOT_ENOUGH_REPLICAS = 19;
-inline constexpr std::int16_t NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20;
-inline constexpr std::int16_t INVALID_REQUIRED_ACKS = 21;
-inline constexpr std::int16_t ILLEGAL_GENERATION = 22;
-inline constexpr std::int16_t INCONSISTENT_GROUP_PROTOCOL = 23;
-inline constexpr std::int16_t INVALID_GROUP_ID = 24;
-inline constexpr std::int16_t UNKNOWN_MEMBER_ID = 25;
-inline constexpr std::int16_t INVALID_SESSION_TIMEOUT = 26;
-inline constexpr std::int16_t REBALANCE_IN_PROGRESS = 27;
-inline constexpr std::int16_t INVALID_COMMIT_OFFSET_SIZE = 28;
-inline constexpr std::int16_t TOPIC_AUTHORIZATION_FAILED = 29;
-inline constexpr std::int16_t GROUP_AUTHORIZATION_FAILED = 30;
-inline constexpr std::int16_t CLUSTER_AUTHORIZATION_FAILED = 31;
-inline constexpr std::int16_t INVALID_TIMESTAMP = 32;
-inline constexpr std::int16_t UNSUPPORTED_SASL_MECHANISM = 33;
-inline constexpr std::int16_t ILLEGAL_SASL_STATE = 34;
-inline constexpr std::int16_t UNSUPPORTED_VERSION = 35;
-inline constexpr std::int16_t TOPIC_ALREADY_EXISTS = 36;
-inline constexpr std::int16_t INVALID_PARTITIONS = 37;
-inline constexpr std::int16_t INVALID_REPLICATION_FACTOR = 38;
-inline constexpr std::int16_t INVALID_REPLICA_ASSIGNMENT = 39;
-inline constexpr std::int16_t INVALID_CONFIG = 40;
-inline constexpr std::int16_t NOT_CONTROLLER = 41;
-inline constexpr std::int16_t INVALID_REQUEST = 42;
-inline constexpr std::int16_t UNSUPPORTED_FOR_MESSAGE_FORMAT = 43;
-inline constexpr std::int16_t POLICY_VIOLATION = 44;
-inline constexpr std::int16_t OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
-inline constexpr std::int16_t INVALID_PRODUCER_EPOCH = 47;
-inline constexpr std::int16_t INVALID_TXN_STATE = 48;
-inline constexpr std::int16_t INVALID_PRODUCER_ID_MAPPING = 49;
-inline constexpr std::int16_t INVALID_TRANSACTION_TIMEOUT = 50;
-inline constexpr std::int16_t CONCURRENT_TRANSACTIONS = 51;
-inline constexpr std::int16_t TRANSACTIONAL_ID_AUTHORIZATION_FAILED = 53;
-inline constexpr std::int16_t OPERATION_NOT_ATTEMPTED = 55;
-inline constexpr std::int16_t KAFKA_STORAGE_ERROR = 56;
-inline constexpr std::int16_t SASL_AUTHENTICATION_FAILED = 58;
-inline constexpr std::int16_t NON_EMPTY_GROUP = 68;
-inline constexpr std::int16_t GROUP_ID_NOT_FOUND = 69;
-inline constexpr std::int16_t FETCH_SESSION_ID_NOT_FOUND = 70;
-inline constexpr std::int16_t INVALID_FETCH_SESSION_EPOCH = 71;
-inline constexpr std::int16_t FENCED_LEADER_EPOCH = 74;
-inline constexpr std::int16_t UNKNOWN_LEADER_EPOCH = 75;
-inline constexpr std::int16_t UNSUPPORTED_COMPRESSION_TYPE = 76;
-inline constexpr std::int16_t MEMBER_ID_REQUIRED = 79;
-inline constexpr std::int16_t GROUP_MAX_SIZE_REACHED = 81;
-inline constexpr std::int16_t FENCED_INSTANCE_ID = 82;
-inline constexpr std::int16_t ELECTION_NOT_NEEDED = 84;
-inline constexpr std::int16_t GROUP_SUBSCRIBED_TO_TOPIC = 86;
-inline constexpr std::int16_t INVALID_RECORD = 87;
-inline constexpr std::int16_t UNSTABLE_OFFSET_COMMIT = 88;
-inline constexpr std::int16_t PRODUCER_FENCED = 90;
-inline constexpr std::int16_t UNKNOWN_TOPIC_ID = 100;
-inline constexpr std::int16_t TRANSACTIONAL_ID_NOT_FOUND = 105;
-inline constexpr std::int16_t TRANSACTION_ABORTABLE = 120;
+namespace api {
+#define MORTAR_KAFKA_API(name, key, ...) inline constexpr Api key{#name, __VA_ARGS__};
+#include "core/kafka/protocol/apis.def"
+#undef MORTAR_KAFKA_API
+}  // namespace api
 
-inline bool is_produce_retried(std::int16_t error) {
+// From these versions on, partitions and groups join a transaction by use, and its end raises the epoch.
+inline constexpr int PRODUCE_KIP_890_SINCE = 12;
+inline constexpr int TXN_OFFSET_COMMIT_KIP_890_SINCE = 5;
+inline constexpr int END_TXN_KIP_890_SINCE = 5;
+
+inline constexpr int RECORD_ERRORS_SINCE = 8;   // in Produce
+inline constexpr int TXN_MEMBERSHIP_SINCE = 3;  // in TxnOffsetCommit
+inline constexpr int SHARE_RENEWALS_SINCE = 2;
+
+inline constexpr const char* CLIENT_ID = "sim";
+inline constexpr std::int32_t ADMIN_TIMEOUT_MS = 3'000;
+inline constexpr std::int32_t LIST_TIMEOUT_MS = 30'000;  // of ListOffsets
+
+inline bool is_produce_retried(Code error) {
     return error == UNKNOWN_TOPIC_OR_PARTITION || error == NOT_LEADER_OR_FOLLOWER ||
            error == REQUEST_TIMED_OUT || error == NOT_ENOUGH_REPLICAS ||
            error == NOT_ENOUGH_REPLICAS_AFTER_APPEND || error == KAFKA_STORAGE_ERROR ||
@@ -118,11 +121,12 @@ template <class Partition>
 struct ByTopic {
     std::string name = {};
     std::vector<Partition> partitions = {};
-    void code(Coder& io) {
-        io.topic(name);
-        io(partitions);
-    }
+    Uuid id = {};  // for the codec
 };
+template <class Partition>
+using TopicOf = ByTopic<Partition>;
+template <class Partition>
+using TopicResult = ByTopic<Partition>;
 template <class Partition>
 using Topics = std::vector<ByTopic<Partition>>;
 
@@ -133,57 +137,41 @@ void add_partition(Topics<Partition>& topics, const std::string& name, Partition
     topics.back().partitions.push_back(std::move(partition));
 }
 
+// Early versions have only the first item of an array.
+template <class Item>
+Item& only(std::vector<Item>& items) {
+    items.resize(1);
+    return items.front();
+}
+
+template <class Part>
+Code code_in(const Part& part) {
+    if constexpr (requires { part.code; }) {
+        return part.code;
+    } else {
+        return part.status.code;
+    }
+}
+
 // Of the whole response, or else of its first partition that has one.
 template <class Response>
-std::int16_t first_error_in(const Response& response) {
-    if constexpr (requires { response.error; }) {
-        return response.error;
-    } else if constexpr (requires { response.head.error; }) {
-        return response.head.error;
-    } else if constexpr (requires { response.topics[0].partitions[0].error; }) {
+Code first_error_in(const Response& response) {
+    if constexpr (
+        requires { response.code; } || requires { response.status; }) {
+        return code_in(response);
+    } else if constexpr (requires { response.topics[0].partitions; }) {
         for (const auto& topic : response.topics) {
             for (const auto& partition : topic.partitions) {
-                if (partition.error != NO_ERROR && partition.error != OPERATION_NOT_ATTEMPTED)
-                    return partition.error;
+                const Code error = code_in(partition);
+                if (error != NO_ERROR && error != OPERATION_NOT_ATTEMPTED) return error;
             }
         }
     }
     return NO_ERROR;
 }
 
-struct PartitionError {
-    std::int32_t index = 0;
-    std::int16_t error = 0;
-    void code(Coder& io) { io(index, error); }
-};
-
-struct ProducerEpoch {
-    std::int64_t id = -1;
-    std::int16_t epoch = -1;
-    auto operator<=>(const ProducerEpoch&) const = default;
-    void code(Coder& io) { io(id, epoch); }
-};
-
-struct Endpoint {
-    std::int32_t node_id = -1;
-    std::string host = {};
-    std::int32_t port = -1;
-    std::string address() const { return host + ":" + std::to_string(port); }
-    void code(Coder& io) { io(node_id, host, port); }
-};
-
-inline constexpr const char* CLIENT_ID = "sim";
-
-// Length, header and body. The body comes from encode.
-inline ByteVector request_frame(std::int16_t key, std::int16_t version, std::int32_t correlation_id,
-                                ByteSpan body) {
-    std::int32_t length = 0;
-    std::string client_id = CLIENT_ID;
-    ByteVector frame;
-    Coder::writing(frame, {})(length, key, version, correlation_id, client_id);
-    ByteWriter(frame).bytes(body);
-    store_be(frame.data(), static_cast<std::uint32_t>(frame.size() - sizeof(length)));
-    return frame;
+inline std::string address_of(const BrokerAddress& broker) {
+    return broker.host + ":" + std::to_string(broker.port);
 }
 
 }  // namespace mortar::sim::kafka_wire

@@ -7,7 +7,7 @@
 #include <variant>
 
 #include "sim/base/checker.h"
-#include "sim/base/kafka_group_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
@@ -33,7 +33,7 @@ struct KafkaCall {
     MonoTime answered_at = NEVER;
     std::uint64_t answer = UINT64_MAX;  // a tick
     BrokerTerm term;
-    std::int16_t error = kafka_wire::NO_ERROR;  // the first one
+    kafka_wire::Code error = kafka_wire::NO_ERROR;  // the first one
 
     bool has_succeeded() const { return answered_at != NEVER && error == kafka_wire::NO_ERROR; }
     // Whether a broker can have carried it out after `other`, although it may have read it earlier.
@@ -43,7 +43,7 @@ struct KafkaCall {
 struct MemberCall : KafkaCall {
     enum class Kind : std::uint8_t { JOIN, SYNC, HEARTBEAT, COMMIT, LEAVE, MODERN_HEARTBEAT };
     Kind kind = Kind::HEARTBEAT;
-    kafka_wire::Membership member;
+    kafka_wire::MemberClaim member;
     std::optional<Duration> session_timeout;
     std::optional<Duration> rebalance_timeout;
     std::optional<KafkaPartitions> owned;  // as the member reports
@@ -64,10 +64,10 @@ struct TransactionCall : KafkaCall {
     enum class Kind : std::uint8_t { INIT, WRITE, COMMIT, ABORT };
     Kind kind = Kind::WRITE;
     std::string transactional_id;
-    kafka_wire::ProducerEpoch producer;  // none for the INIT of a new process
-    Duration timeout;                    // of an INIT
+    kafka_wire::Producer producer;  // none for the INIT of a new process
+    Duration timeout;               // of an INIT
     bool raises_epoch = false;
-    kafka_wire::ProducerEpoch given;  // by the response
+    kafka_wire::Producer given;  // by the response
 };
 
 // A Produce request outside a transaction.

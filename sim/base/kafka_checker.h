@@ -4,8 +4,7 @@
 
 #include "sim/base/checker.h"
 #include "sim/base/kafka_calls.h"
-#include "sim/base/kafka_group_messages.h"
-#include "sim/base/kafka_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/image/kafka_batch.h"
 
 namespace mortar::sim {
@@ -20,7 +19,7 @@ struct KafkaTicks {
 struct KafkaBatchError {
     ConnId conn = 0;
     PartitionKey log;
-    std::int16_t error = 0;
+    kafka_wire::Code error = kafka_wire::NO_ERROR;
     MonoTime sent_at;
     MonoTime answered_at;
     Duration timeout;  // of the request
@@ -49,7 +48,7 @@ struct KafkaFetchAnswer {
     BrokerTerm responder;
     PartitionKey log;
     std::int64_t asked_offset = 0;
-    const kafka_wire::Fetch::Fetched& result;
+    const kafka_wire::FetchResponse::Partition& result;
     MonoTime sent_at;  // of the request
     MonoTime answered_at;
     int version = 0;
@@ -86,7 +85,7 @@ struct KafkaTransaction {
         std::int64_t first = 0;
         std::int64_t end = 0;
     };
-    kafka_wire::ProducerEpoch producer;
+    kafka_wire::Producer producer;
     std::vector<Write> writes;
     bool is_commit_sent = false;
 };
@@ -121,12 +120,12 @@ class KafkaChecker : public Checker {
     virtual void on_stable_offset_listed(KafkaTicks, PartitionKey, std::int64_t /*offset*/) {}
 
     virtual void on_joined(const std::string& /*group*/, std::int32_t /*generation*/) {}
-    virtual void on_sync_sent(const kafka_wire::SyncGroup&) {}
-    virtual void on_synced(KafkaTicks, const kafka_wire::Membership&,
+    virtual void on_sync_sent(const kafka_wire::SyncGroupRequest&) {}
+    virtual void on_synced(KafkaTicks, const kafka_wire::MemberClaim&,
                            const ByteVector& /*assignment*/) {}
     virtual void on_commit_sent(std::uint64_t /*tick*/, const KafkaOffset&) {}
     virtual void on_commit_answered(KafkaTicks, const KafkaOffset&, std::int32_t /*generation*/,
-                                    std::int16_t /*error*/) {}
+                                    kafka_wire::Code /*error*/) {}
     virtual void on_offset_fetched(KafkaTicks, const KafkaOffset&) {}
     virtual void on_deletion_sent(std::uint64_t /*tick*/, const KafkaDeletion&) {}
     // Not called if the outcome is unknown.
@@ -134,11 +133,11 @@ class KafkaChecker : public Checker {
 
     // previous: none for a new producer.
     virtual void on_epoch_given(KafkaTicks, const std::string& /*transactional_id*/,
-                                kafka_wire::ProducerEpoch /*previous*/,
-                                kafka_wire::ProducerEpoch /*given*/) {}
+                                kafka_wire::Producer /*previous*/, kafka_wire::Producer /*given*/) {
+    }
     virtual void on_transaction_write(KafkaTicks, const KafkaTransaction&,
                                       const KafkaTransaction::Write&) {}
-    virtual void on_transaction_offsets(KafkaTicks, const kafka_wire::Membership&,
+    virtual void on_transaction_offsets(KafkaTicks, const kafka_wire::MemberClaim&,
                                         bool /*are_accepted*/) {}
     // At its first EndTxn that succeeds.
     virtual void on_transaction_ended(KafkaTicks, const KafkaTransaction&, bool /*commits*/) {}

@@ -3,7 +3,7 @@
 
 #include <set>
 
-#include "sim/base/kafka_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/image/kafka_batch.h"
 
 namespace mortar::sim::kafka_wire {
@@ -11,7 +11,7 @@ namespace mortar::sim::kafka_wire {
 // For one partition of one Fetch response.
 class BatchFilter {
   public:
-    explicit BatchFilter(const std::vector<Fetch::Aborted>& aborted) {
+    explicit BatchFilter(const std::vector<FetchResponse::AbortedTransaction>& aborted) {
         for (const auto& [producer_id, first_offset] : aborted)
             listed_.emplace(first_offset, producer_id);
     }

@@ -166,15 +166,15 @@ class FollowerReadsTrue final : public RoleChecker {
         const Sequence local_after = scene_.view.local_after(answer.log);
         log.start.note(answer.answered_at, local_after.value);
         if (!is_of_follower(answer)) return;
-        const kafka_wire::Fetch::Fetched& result = answer.result;
-        expect(result.error != kafka_wire::OFFSET_OUT_OF_RANGE,
+        const kafka_wire::FetchResponse::Partition& result = answer.result;
+        expect(result.code != kafka_wire::OFFSET_OUT_OF_RANGE,
                "only the leader says OFFSET_OUT_OF_RANGE", answer, "is refused by");
         expect(answer.version < 11 || may_follower_say(answer),
                "a follower sends back a client that it cannot serve", answer,
                "gets another error from");
         MORTAR_SOMETIMES(result.preferred_replica >= 0,
                          "follower fetch: a follower sends a client back");
-        if (result.error != kafka_wire::NO_ERROR || result.preferred_replica >= 0) return;
+        if (result.code != kafka_wire::NO_ERROR || result.preferred_replica >= 0) return;
         MORTAR_SOMETIMES(!result.batches.empty(), "follower fetch: a follower returns records");
         serving_ = answer.responder.broker;
         expect(suits(answer, answer.responder.broker),
@@ -183,7 +183,7 @@ class FollowerReadsTrue final : public RoleChecker {
         judge_confirmation(answer);
         judge_history(answer);
         if (!scene_.view.clocks_keep_margin) return;
-        expect(std::cmp_greater_equal(result.high_watermark, log.end.before(answer.sent_at)),
+        expect(std::cmp_greater_equal(result.end, log.end.before(answer.sent_at)),
                "a follower's high watermark follows all that was committed before", answer,
                "gets a lower one from");
         expect(std::cmp_greater_equal(answer.asked_offset, log.start.before(answer.sent_at)),
@@ -230,7 +230,7 @@ class FollowerReadsTrue final : public RoleChecker {
 
     static bool may_follower_say(const KafkaFetchAnswer& answer) {
         using namespace kafka_wire;
-        const auto error = answer.result.error;
+        const Code error = answer.result.code;
         if (error == FENCED_LEADER_EPOCH || error == UNKNOWN_LEADER_EPOCH)
             return answer.leader_epoch >= 0;
         return error == NO_ERROR || error == NOT_LEADER_OR_FOLLOWER ||
@@ -262,7 +262,7 @@ class FollowerReadsTrue final : public RoleChecker {
                "a follower serves no client that names another leader epoch", answer,
                "is served by");
 
-        const Sequence end(static_cast<std::uint64_t>(answer.result.high_watermark));
+        const Sequence end(static_cast<std::uint64_t>(answer.result.end));
         // The catalog proves that these are committed.
         if (end <= scene_.view.freed_through(answer.log)) return;
         const std::vector<ToldCommit>& commits = follower.commits[answer.log];
@@ -285,7 +285,7 @@ class FollowerReadsTrue final : public RoleChecker {
     void judge_history(const KafkaFetchAnswer& answer) {
         if (answer.last_fetched_epoch <= 0 ||
             std::cmp_less_equal(answer.asked_offset, scene_.view.freed_through(answer.log).value) ||
-            answer.asked_offset > answer.result.high_watermark)
+            answer.asked_offset > answer.result.end)
             return;
         const std::optional<SeenRecord> previous =
             scene_.history.find(answer.log, static_cast<std::uint64_t>(answer.asked_offset));

@@ -35,13 +35,13 @@ class KafkaGenerationsFence final : public KafkaChecker {
         groups_[group] = {{1, std::move(first)}};
     }
 
-    void on_sync_sent(const kafka_wire::SyncGroup& request) override {
-        Generation& generation = groups_[request.member.group][request.member.generation];
+    void on_sync_sent(const kafka_wire::SyncGroupRequest& request) override {
+        Generation& generation = groups_[request.claim.group][request.claim.generation];
         if (!request.assignments.empty() && generation.synced_at == NOT_YET)
             generation.proposals.push_back(request.assignments);
     }
 
-    void on_synced(KafkaTicks ticks, const kafka_wire::Membership& member,
+    void on_synced(KafkaTicks ticks, const kafka_wire::MemberClaim& member,
                    const ByteVector& assignment) override {
         const auto found = groups_[member.group].find(member.generation);
         if (found == groups_[member.group].end() || modern_groups_.contains(member.group)) return;
@@ -51,26 +51,26 @@ class KafkaGenerationsFence final : public KafkaChecker {
         // A static member that returns takes its assignment along to a new member id.
         const auto is_given = [&](const kafka_wire::NamedBytes& given) {
             return given.bytes == assignment &&
-                   (member.instance_id || given.name == member.member_id);
+                   (member.member.instance_id || given.name == member.member.member_id);
         };
         std::erase_if(generation.proposals, [&](const auto& proposal) {
             return std::ranges::none_of(proposal, is_given);
         });
         judge(!generation.proposals.empty(), "a generation has one assignment", [&] {
             return Seen{fmt::format("{}: member {} gets another in generation {}", member.group,
-                                    member.member_id, member.generation)};
+                                    member.member.member_id, member.generation)};
         });
     }
 
     void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t generation,
-                            std::int16_t error) override {
+                            kafka_wire::Code error) override {
         if (error == kafka_wire::NO_ERROR) with_offsets_.insert(offset.group);
         if (generation < 0) return;
         std::optional<std::uint64_t>& deleted_at = deletions_[offset.group].done_at;
         if (error == kafka_wire::NO_ERROR && deleted_at < ticks.asked) deleted_at.reset();
         judge_commit(ticks, offset.group, generation, error == kafka_wire::NO_ERROR);
     }
-    void on_transaction_offsets(KafkaTicks ticks, const kafka_wire::Membership& member,
+    void on_transaction_offsets(KafkaTicks ticks, const kafka_wire::MemberClaim& member,
                                 bool are_accepted) override {
         if (member.generation >= 0)
             judge_commit(ticks, member.group, member.generation, are_accepted);

@@ -23,7 +23,7 @@ class KafkaGroupHolds final : public KafkaChecker {
     }
 
     void on_commit_answered(KafkaTicks, const KafkaOffset& offset, std::int32_t,
-                            std::int16_t error) override {
+                            kafka_wire::Code error) override {
         if (offset.group != KAFKA_WORKLOAD_GROUP || error != kafka_wire::NO_ERROR) return;
         Hold& hold = holds_[{offset.topic, offset.partition}];
         if (!hold.is_acknowledged) (void)world_.trimmed_through({});  // reports the earlier trims

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "core/base/assert.h"
-#include "sim/base/kafka_consumer_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/base/phases.h"
 #include "sim/checkers/kafka_checkers.h"
 
@@ -22,8 +22,8 @@ class MembersStay final : public KafkaChecker {
         const auto* call = std::get_if<MemberCall>(&any);
         if (call == nullptr) return;
         Group& group = groups_[call->member.group];
-        if (call->joins() && call->member.instance_id) group.static_joins.push_back(call);
-        const auto found = group.members.find(call->member.member_id);
+        if (call->joins() && call->member.member.instance_id) group.static_joins.push_back(call);
+        const auto found = group.members.find(call->member.member.member_id);
         if (found == group.members.end()) return;
         Member& member = found->second;
         if (call->kind == Kind::LEAVE) member.has_left = true;
@@ -40,8 +40,8 @@ class MembersStay final : public KafkaChecker {
         if (call->joins() &&
             (call->has_succeeded() || call->error == kafka_wire::MEMBER_ID_REQUIRED))
             on_admitted(group.members[call->given_id], *call);
-        const auto found =
-            group.members.find(call->given_id.empty() ? call->member.member_id : call->given_id);
+        const auto found = group.members.find(call->given_id.empty() ? call->member.member.member_id
+                                                                     : call->given_id);
         if (found == group.members.end()) return;
         if (call->has_succeeded()) return on_success(group, found->second, *call);
         judge_error(group, found->second, *call);
@@ -123,7 +123,7 @@ class MembersStay final : public KafkaChecker {
             judge(may_be_gone(group, other, call.answered_at, call.term), promise, [&] {
                 return Seen{fmt::format("{}: {} has partition {} of {}, and so has {}",
                                         call.member.group, each.first, shared->second,
-                                        shared->first, call.member.member_id)};
+                                        shared->first, call.member.member.member_id)};
             });
         }
         add_checks(1);
@@ -146,7 +146,7 @@ class MembersStay final : public KafkaChecker {
             [&] {
                 return Seen{fmt::format(
                     "{}: {} gets error {}, {} ms after it was heard and {} ms after it was settled",
-                    call.member.group, call.member.member_id, call.error,
+                    call.member.group, call.member.member.member_id, call.error,
                     (at - member.heard_at).to_ms(), (at - member.settled_at).to_ms())};
             });
     }
@@ -154,8 +154,10 @@ class MembersStay final : public KafkaChecker {
     bool may_be_gone(const Group& group, const Member& member, MonoTime at, BrokerTerm term) const {
         const MemberCall& admission = *member.admission;
         const auto replaces = [&admission](const MemberCall* join) {
-            return join != &admission && join->member.instance_id == admission.member.instance_id &&
-                   join->member.member_id != admission.given_id && join->may_follow(admission);
+            return join != &admission &&
+                   join->member.member.instance_id == admission.member.member.instance_id &&
+                   join->member.member.member_id != admission.given_id &&
+                   join->may_follow(admission);
         };
         return member.has_left || !world_.clocks_keep_margin ||
                on_fastest_clock(at - member.heard_at) >= member.session_timeout ||

@@ -21,7 +21,7 @@ class KafkaOffsetsKept final : public KafkaChecker {
     }
 
     void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t,
-                            std::int16_t error) override {
+                            kafka_wire::Code error) override {
         std::vector<Commit>& commits = commits_of(offset);
         const auto commit = std::ranges::find(commits, ticks.asked, &Commit::sent_at);
         MORTAR_ASSERT(commit != commits.end());

@@ -77,7 +77,7 @@ void RemovalChecker::on_commit_sent(std::uint64_t tick, const KafkaOffset& offse
 }
 
 void RemovalChecker::on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t,
-                                        std::int16_t error) {
+                                        kafka_wire::Code error) {
     Commits& commits = commits_of(offset);
     commits[ticks.asked].answered_at = ticks.answered;
     if (error != kafka_wire::NO_ERROR) return;

@@ -29,7 +29,7 @@ class RemovalChecker final : public KafkaChecker {
     void on_idle() override;
     void on_commit_sent(std::uint64_t tick, const KafkaOffset& offset) override;
     void on_commit_answered(KafkaTicks ticks, const KafkaOffset& offset, std::int32_t,
-                            std::int16_t error) override;
+                            kafka_wire::Code error) override;
     void on_offset_fetched(KafkaTicks, const KafkaOffset& offset) override { commits_of(offset); }
 
     // What is yet to be removed; nothing if all is done. Without an expectation, in any topic.

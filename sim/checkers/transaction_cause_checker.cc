@@ -40,10 +40,10 @@ class FencingHasACause final : public KafkaChecker {
               "a producer is fenced only by its successor or its timeout", [&] {
                   const Epoch& epoch = epochs_[call->producer];
                   const Duration age = call->answered_at - std::min(epoch.began_at, call->sent_at);
-                  return Seen{
-                      fmt::format("{} gets error {} in epoch {}, after {} ms of a timeout of {} ms",
-                                  call->transactional_id, call->error, call->producer.epoch,
-                                  age.to_ms(), epoch.timeout.to_ms())};
+                  return Seen{fmt::format(
+                      "{} gets error {} in epoch {}, after {} ms of a timeout of {} ms",
+                      call->transactional_id, call->error, call->producer.producer_epoch,
+                      age.to_ms(), epoch.timeout.to_ms())};
               });
     }
 
@@ -116,7 +116,7 @@ class FencingHasACause final : public KafkaChecker {
     }
 
     const WorldView& world_;
-    std::map<kafka_wire::ProducerEpoch, Epoch> epochs_;
+    std::map<kafka_wire::Producer, Epoch> epochs_;
     std::map<std::string, Calls> starts_;  // the INITs of new processes, by transactional id
 };
 

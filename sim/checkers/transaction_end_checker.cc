@@ -54,7 +54,7 @@ class TransactionsEnd final : public KafkaChecker {
     CalmTerm calm_term_;
     std::function<MonoTime()> now_;
     std::optional<BrokerTerm> term_;
-    std::map<kafka_wire::ProducerEpoch, Duration> timeouts_;
+    std::map<kafka_wire::Producer, Duration> timeouts_;
     std::map<Place, Duration> timeouts_at_;
     Duration timeout_max_;
     std::map<Place, MonoTime> held_since_;

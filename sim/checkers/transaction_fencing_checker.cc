@@ -8,7 +8,7 @@ namespace {
 
 class ProducersFenced final : public KafkaChecker {
   public:
-    using Producer = kafka_wire::ProducerEpoch;
+    using Producer = kafka_wire::Producer;
 
     ProducersFenced(const WorldView& world, Violations& violations)
         : KafkaChecker(FENCED_PRODUCERS_CHECKER, violations), world_(world) {}
@@ -19,13 +19,13 @@ class ProducersFenced final : public KafkaChecker {
         judge(is_new || (previous.id >= 0 && grant->second.previous == previous),
               "an epoch is given again only to the producer that repeats its request", [&] {
                   return Seen{fmt::format("{} gets producer id {} and epoch {} twice",
-                                          transactional_id, given.id, given.epoch)};
+                                          transactional_id, given.id, given.producer_epoch)};
               });
         if (!is_new) return;
         std::vector<Producer>& unfenced = unfenced_[transactional_id];
         std::erase_if(unfenced, [&](Producer other) {
             // A retry returns an epoch that may be older than its request.
-            const bool is_older = other.id == given.id ? other.epoch < given.epoch
+            const bool is_older = other.id == given.id ? other.producer_epoch < given.producer_epoch
                                   : previous.id >= 0   ? other == previous
                                                        : grants_[other].given_at < ticks.asked;
             if (is_older) grants_[other].fenced_at = ticks.answered;

@@ -71,8 +71,8 @@ std::int32_t AclModel::operations(const std::string& user, std::int8_t type,
 }
 
 std::vector<AclBinding> AclModel::select(const AclFilter& filter) const {
-    const auto fits = [](std::int8_t wanted, std::int8_t value) {
-        return wanted == acl::ANY || wanted == value;
+    const auto fits = [](auto wanted, auto value) {
+        return static_cast<std::int8_t>(wanted) == acl::ANY || wanted == value;
     };
     std::vector<AclBinding> selected;
     for (const auto& [resource, entry] : bindings) {

@@ -2,10 +2,48 @@
 #pragma once
 
 #include <set>
+#include <tuple>
 
-#include "sim/base/kafka_security_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim::kafka_wire {
+
+namespace acl {
+inline constexpr std::int8_t ANY = 1;
+inline constexpr std::int8_t TOPIC = 2, GROUP = 3, CLUSTER = 4, TRANSACTIONAL_ID = 5;
+inline constexpr std::int8_t DELEGATION_TOKEN = 6;
+using AclPatternType::MATCH, AclPatternType::LITERAL, AclPatternType::PREFIXED;
+using AclPermission::DENY, AclPermission::ALLOW;
+inline constexpr std::int8_t ALL = 2, READ = 3, WRITE = 4, CREATE = 5, DELETE = 6, ALTER = 7,
+                             DESCRIBE = 8, CLUSTER_ACTION = 9, DESCRIBE_CONFIGS = 10,
+                             ALTER_CONFIGS = 11, IDEMPOTENT_WRITE = 12, CREATE_TOKENS = 13;
+inline constexpr const char* CLUSTER_NAME = "kafka-cluster";
+}  // namespace acl
+
+inline AclFilter every_acl() {
+    return {acl::ANY, {}, AclPatternType::ANY, {}, {}, acl::ANY, AclPermission::ANY};
+}
+
+inline auto key_of(const AclResource& resource) {
+    return std::tie(resource.type, resource.name, resource.pattern);
+}
+inline auto key_of(const AclEntry& entry) {
+    return std::tie(entry.principal, entry.operation, entry.permission, entry.host);
+}
+inline auto key_of(const AclBinding& binding) {
+    return std::tuple_cat(key_of(binding.resource), key_of(binding.entry));
+}
+template <class Acl>
+concept AclPart =
+    std::same_as<Acl, AclResource> || std::same_as<Acl, AclEntry> || std::same_as<Acl, AclBinding>;
+template <AclPart Acl>
+bool operator==(const Acl& one, const Acl& other) {
+    return key_of(one) == key_of(other);
+}
+template <AclPart Acl>
+auto operator<=>(const Acl& one, const Acl& other) {
+    return key_of(one) <=> key_of(other);
+}
 
 inline constexpr const char* USER_HOST = "192.0.2.10";
 

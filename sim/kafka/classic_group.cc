@@ -6,7 +6,7 @@
 
 namespace mortar::sim::kafka_wire {
 
-std::set<std::string> topics_in(const JoinGroup& request) {
+std::set<std::string> topics_in(const JoinGroupRequest& request) {
     std::set<std::string> topics;
     if (request.protocol_type != "consumer") return topics;
     for (const NamedBytes& protocol : request.protocols) {
@@ -27,16 +27,16 @@ std::optional<ByteVector> ClassicGroup::Member::subscription(const std::string& 
     return std::nullopt;
 }
 
-void ClassicGroup::join(const JoinGroup& request, const Arrival& arrival) {
+void ClassicGroup::join(const JoinGroupRequest& request, const Arrival& arrival) {
     const bool needs_id = request.member.member_id.empty();
     const std::string id = needs_id ? arrival.new_member_id : request.member.member_id;
-    if (const std::int16_t error = join_error(request); error != NO_ERROR) {
+    if (const Code error = join_error(request); error != NO_ERROR) {
         outbox_.joins[arrival.id] = {error};
         return;
     }
     if (needs_id && !request.member.instance_id && arrival.version >= 4) {
         invited_[id] = arrival.at + milliseconds(request.session_timeout_ms);
-        outbox_.joins[arrival.id] = {.error = MEMBER_ID_REQUIRED, .member_id = id};
+        outbox_.joins[arrival.id] = {.code = MEMBER_ID_REQUIRED, .member_id = id};
         return;
     }
     invited_.erase(id);
@@ -73,7 +73,7 @@ void ClassicGroup::join(const JoinGroup& request, const Arrival& arrival) {
     try_to_end_joining(arrival.at);
 }
 
-std::int16_t ClassicGroup::join_error(const JoinGroup& request) const {
+Code ClassicGroup::join_error(const JoinGroupRequest& request) const {
     const std::string& id = request.member.member_id;
     const NullableString& instance_id = request.member.instance_id;
     const auto is_shared = [this](const NamedBytes& protocol) {
@@ -92,34 +92,33 @@ std::int16_t ClassicGroup::join_error(const JoinGroup& request) const {
 // A restarted leader must not assign again. A version that cannot say so hides from it that it leads.
 void ClassicGroup::resume_instance(const std::string& old_id, const Arrival& arrival) {
     stored_ = current_;
-    JoinGroup::Response& response = outbox_.joins[arrival.id] = welcome(arrival.new_member_id);
+    JoinGroupResponse& response = outbox_.joins[arrival.id] = welcome(arrival.new_member_id);
     response.skips_assignment = current_.leader == arrival.new_member_id;
     if (!response.skips_assignment || arrival.version >= 9) return;
-    response.leader = old_id;
+    response.leader_id = old_id;
     response.members.clear();
 }
 
-void ClassicGroup::sync(const SyncGroup& request, const Arrival& arrival) {
-    const Membership& claim = request.member;
+void ClassicGroup::sync(const SyncGroupRequest& request, const Arrival& arrival) {
+    const MemberClaim& claim = request.claim;
     const bool is_inconsistent =
-        identify(claim.member_id, claim.instance_id) == NO_ERROR &&
+        identify(claim.member.member_id, claim.member.instance_id) == NO_ERROR &&
         claim.generation == current_.number &&
         (request.protocol_type.value_or(current_.protocol_type) != current_.protocol_type ||
          request.protocol.value_or(current_.protocol) != current_.protocol);
-    const std::int16_t error =
-        is_inconsistent ? INCONSISTENT_GROUP_PROTOCOL : heartbeat(claim, arrival.at);
+    const Code error = is_inconsistent ? INCONSISTENT_GROUP_PROTOCOL : heartbeat(claim, arrival.at);
     if (error != NO_ERROR) {
-        outbox_.syncs[arrival.id] = {{error}};
+        outbox_.syncs[arrival.id] = {error};
         return;
     }
-    Member& sender = current_.members[claim.member_id];
+    Member& sender = current_.members[claim.member.member_id];
     if (phase_ == Phase::STABLE) {
         outbox_.syncs[arrival.id] = share_of(sender);
         return;
     }
     refuse_waiting(sender, REBALANCE_IN_PROGRESS);
     sender.waiting = arrival.id;
-    if (claim.member_id != current_.leader) return;
+    if (claim.member.member_id != current_.leader) return;
     for (auto& [id, member] : current_.members) {
         const auto share = std::ranges::find(request.assignments, id, &NamedBytes::name);
         member.assignment = share == request.assignments.end() ? ByteVector() : share->bytes;
@@ -131,28 +130,29 @@ void ClassicGroup::sync(const SyncGroup& request, const Arrival& arrival) {
     stored_ = current_;
 }
 
-std::int16_t ClassicGroup::heartbeat(const Membership& claim, MonoTime now) {
-    if (const std::int16_t error = identify(claim.member_id, claim.instance_id); error != NO_ERROR)
+Code ClassicGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
+    if (const Code error = identify(claim.member.member_id, claim.member.instance_id);
+        error != NO_ERROR)
         return error;
     if (claim.generation != current_.number) return ILLEGAL_GENERATION;
-    current_.members[claim.member_id].heard_at = now;
+    current_.members[claim.member.member_id].heard_at = now;
     return phase_ == Phase::JOINING ? REBALANCE_IN_PROGRESS : NO_ERROR;
 }
 
-std::int16_t ClassicGroup::admit_commit(const Membership& claim, MonoTime now) {
+Code ClassicGroup::admit_commit(const MemberClaim& claim, MonoTime now) {
     if (phase_ == Phase::EMPTY && claim.generation < 0) return NO_ERROR;
-    const std::int16_t error = heartbeat(claim, now);
+    const Code error = heartbeat(claim, now);
     if (error == REBALANCE_IN_PROGRESS) return NO_ERROR;
     return error == NO_ERROR && phase_ == Phase::SYNCING ? REBALANCE_IN_PROGRESS : error;
 }
 
-std::int16_t ClassicGroup::leave(const LeaveGroup::Member& name, MonoTime now) {
+Code ClassicGroup::leave(const MemberName& name, MonoTime now) {
     if (invited_.erase(name.member_id) > 0) {
         try_to_end_joining(now);
         return NO_ERROR;
     }
     const std::string id = name.member_id.empty() ? holder_of(name.instance_id) : name.member_id;
-    if (const std::int16_t error = identify(id, name.instance_id); error != NO_ERROR) return error;
+    if (const Code error = identify(id, name.instance_id); error != NO_ERROR) return error;
     expel_if([leaving = &current_.members[id]](const Member& each) { return &each == leaving; },
              now);
     return NO_ERROR;
@@ -235,20 +235,24 @@ void ClassicGroup::resume_stored(MonoTime now) {
     enter(Phase::JOINING, now);
 }
 
-DescribeGroups::Group ClassicGroup::describe(const std::string& name) const {
+DescribeGroupsResponse::Group ClassicGroup::describe(const std::string& name) const {
     constexpr std::array STATES = {"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"};
-    DescribeGroups::Group group{NO_ERROR, name, STATES.at(static_cast<std::size_t>(phase_)),
-                                current_.protocol_type,
-                                phase_ == Phase::STABLE ? current_.protocol : ""};
+    DescribeGroupsResponse::Group group{name,
+                                        {NO_ERROR},
+                                        STATES.at(static_cast<std::size_t>(phase_)),
+                                        current_.protocol_type,
+                                        phase_ == Phase::STABLE ? current_.protocol : ""};
     for (const auto& [id, member] : current_.members)
-        group.members.push_back({id, member.request.member.instance_id, CLIENT_ID,
+        group.members.push_back({id,
+                                 member.request.member.instance_id,
+                                 CLIENT_ID,
+                                 {},
                                  member.subscription(group.protocol).value_or(ByteVector()),
                                  member.assignment});
     return group;
 }
 
-std::int16_t ClassicGroup::identify(const std::string& member_id,
-                                    const NullableString& instance_id) const {
+Code ClassicGroup::identify(const std::string& member_id, const NullableString& instance_id) const {
     if (!instance_id) return current_.members.contains(member_id) ? NO_ERROR : UNKNOWN_MEMBER_ID;
     const std::string holder = holder_of(instance_id);
     if (holder.empty()) return UNKNOWN_MEMBER_ID;
@@ -284,10 +288,9 @@ std::string ClassicGroup::elect_protocol() const {
     return winner;
 }
 
-JoinGroup::Response ClassicGroup::welcome(const std::string& member_id) const {
-    JoinGroup::Response response{
-        NO_ERROR, current_.number,       current_.protocol, current_.leader, member_id,
-        {},       current_.protocol_type};
+JoinGroupResponse ClassicGroup::welcome(const std::string& member_id) const {
+    JoinGroupResponse response{NO_ERROR,        member_id, current_.number,       current_.protocol,
+                               current_.leader, {},        current_.protocol_type};
     if (member_id != current_.leader) return response;
     for (const auto& [id, member] : current_.members)
         response.members.push_back({id, member.request.member.instance_id,
@@ -295,14 +298,16 @@ JoinGroup::Response ClassicGroup::welcome(const std::string& member_id) const {
     return response;
 }
 
-SyncGroup::Response ClassicGroup::share_of(const Member& member) const {
-    return {{}, member.assignment, current_.protocol_type, current_.protocol};
+SyncGroupResponse ClassicGroup::share_of(const Member& member) const {
+    return {.assignment = member.assignment,
+            .protocol_type = current_.protocol_type,
+            .protocol = current_.protocol};
 }
 
-void ClassicGroup::refuse_waiting(Member& member, std::int16_t error) {
+void ClassicGroup::refuse_waiting(Member& member, Code error) {
     const RequestId id = std::exchange(member.waiting, 0);
     if (id != 0 && phase_ == Phase::JOINING) outbox_.joins[id] = {error};
-    if (id != 0 && phase_ == Phase::SYNCING) outbox_.syncs[id] = {{error}};
+    if (id != 0 && phase_ == Phase::SYNCING) outbox_.syncs[id] = {error};
 }
 
 bool ClassicGroup::remove_if(const std::function<bool(const Member&)>& is_gone) {

@@ -1,4 +1,4 @@
-// ClassicGroup predicts what the coordinator of one Kafka group responds, and when. It uses nothing of core/kafka.
+// ClassicGroup predicts what the coordinator of one Kafka group responds, and when. It shares no logic with core/kafka.
 // Shape: JoinGroup and SyncGroup may wait, so their responses go to an outbox. Where Kafka may choose freely, among leaders
 //        and among protocols with equal votes, the first in alphabetical order wins.
 #pragma once
@@ -7,7 +7,7 @@
 #include <set>
 
 #include "core/env/clock.h"
-#include "sim/base/kafka_group_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim::kafka_wire {
 
@@ -23,19 +23,19 @@ struct GroupRules {
 
 // The responses that are due.
 struct GroupOutbox {
-    std::map<RequestId, JoinGroup::Response> joins;
-    std::map<RequestId, SyncGroup::Response> syncs;
+    std::map<RequestId, JoinGroupResponse> joins;
+    std::map<RequestId, SyncGroupResponse> syncs;
 };
 
 // Empty unless it is a consumer's.
-std::set<std::string> topics_in(const JoinGroup& request);
+std::set<std::string> topics_in(const JoinGroupRequest& request);
 
 class ClassicGroup {
   public:
     enum class Phase : std::uint8_t { EMPTY, JOINING, SYNCING, STABLE };
     struct Member {
-        JoinGroup request;      // its last that was accepted
-        std::size_t token = 0;  // with which it joined this leader; 0 has all rights
+        JoinGroupRequest request;  // its last that was accepted
+        std::size_t token = 0;     // with which it joined this leader; 0 has all rights
         ByteVector assignment;
         MonoTime heard_at;
         RequestId waiting = 0;      // a JoinGroup while JOINING, a SyncGroup while SYNCING
@@ -62,11 +62,11 @@ class ClassicGroup {
 
     ClassicGroup(GroupRules rules, GroupOutbox& outbox) : rules_(rules), outbox_(outbox) {}
 
-    void join(const JoinGroup& request, const Arrival& arrival);
-    void sync(const SyncGroup& request, const Arrival& arrival);
-    std::int16_t heartbeat(const Membership& claim, MonoTime now);
-    std::int16_t admit_commit(const Membership& claim, MonoTime now);
-    std::int16_t leave(const LeaveGroup::Member& name, MonoTime now);
+    void join(const JoinGroupRequest& request, const Arrival& arrival);
+    void sync(const SyncGroupRequest& request, const Arrival& arrival);
+    Code heartbeat(const MemberClaim& claim, MonoTime now);
+    Code admit_commit(const MemberClaim& claim, MonoTime now);
+    Code leave(const MemberName& name, MonoTime now);
     // A new leader takes a member's token from its first request.
     void learn_token(const std::string& member_id, std::size_t token);
     void expel_if(const std::function<bool(const Member&)>& is_unwanted, MonoTime now);
@@ -84,19 +84,19 @@ class ClassicGroup {
     const Generation& current() const { return current_; }
     const std::map<std::string, MonoTime>& invited() const { return invited_; }
     bool is_stored() const { return stored_.has_value(); }
-    DescribeGroups::Group describe(const std::string& name) const;
+    DescribeGroupsResponse::Group describe(const std::string& name) const;
 
   private:
-    std::int16_t identify(const std::string& member_id, const NullableString& instance_id) const;
+    Code identify(const std::string& member_id, const NullableString& instance_id) const;
     // Empty if there is none.
     std::string holder_of(const NullableString& instance_id) const;
-    std::int16_t join_error(const JoinGroup& request) const;
+    Code join_error(const JoinGroupRequest& request) const;
     bool all_support(const std::string& protocol) const;
     std::string elect_protocol() const;
-    JoinGroup::Response welcome(const std::string& member_id) const;
-    SyncGroup::Response share_of(const Member& member) const;
+    JoinGroupResponse welcome(const std::string& member_id) const;
+    SyncGroupResponse share_of(const Member& member) const;
     void resume_instance(const std::string& old_id, const Arrival& arrival);
-    void refuse_waiting(Member& member, std::int16_t error);
+    void refuse_waiting(Member& member, Code error);
     bool remove_if(const std::function<bool(const Member&)>& is_gone);
     void resume_stored(MonoTime now);
     void enter(Phase phase, MonoTime now);

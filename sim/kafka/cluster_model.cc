@@ -44,11 +44,11 @@ bool ModelGroup::is_empty() const {
     return modern ? modern->members().empty() : classic.phase() == ClassicGroup::Phase::EMPTY;
 }
 
-std::int16_t ModelGroup::heartbeat(const Membership& claim, MonoTime now) {
+Code ModelGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
     return modern ? modern->heartbeat(claim, now) : classic.heartbeat(claim, now);
 }
 
-std::int16_t ModelGroup::leave(const LeaveGroup::Member& name, MonoTime now) {
+Code ModelGroup::leave(const MemberName& name, MonoTime now) {
     return modern ? modern->leave(name) : classic.leave(name, now);
 }
 
@@ -128,8 +128,8 @@ bool ClusterModel::has_reserved(std::size_t token, const std::string& group) con
     return reserves(rights_of(token), group);
 }
 
-std::int16_t ClusterModel::worker_group_error(std::size_t token, Need need,
-                                              const std::string& group) const {
+Code ClusterModel::worker_group_error(std::size_t token, Need need,
+                                      const std::string& group) const {
     if (!has_workers(group) || users.contains(token) || has_reserved(token, group) ||
         may(token, Need::MOVE, "") || (need == Need::SEE && tokens.at(token).monitor))
         return NO_ERROR;
@@ -224,17 +224,17 @@ Names ClusterModel::topics_of(const std::string& group) const {
     return names;
 }
 
-std::int16_t ClusterModel::topic_error(std::size_t token, Need need, const std::string& topic,
-                                       bool is_by_id) const {
+Code ClusterModel::topic_error(std::size_t token, Need need, const std::string& topic,
+                               bool is_by_id) const {
     if (is_by_id && !topics.contains(topic)) return UNKNOWN_TOPIC_ID;
     if (!may(token, need, topic)) return TOPIC_AUTHORIZATION_FAILED;
     return topics.contains(topic) ? NO_ERROR : UNKNOWN_TOPIC_OR_PARTITION;
 }
 
-std::int16_t ClusterModel::partition_error(std::size_t token, Need need,
-                                           const TopicPartition& partition, bool is_by_id) const {
+Code ClusterModel::partition_error(std::size_t token, Need need, const TopicPartition& partition,
+                                   bool is_by_id) const {
     const auto& [topic, index] = partition;
-    if (const std::int16_t error = topic_error(token, need, topic, is_by_id); error != NO_ERROR)
+    if (const Code error = topic_error(token, need, topic, is_by_id); error != NO_ERROR)
         return error;
     return index >= 0 && index < std::ssize(topics.at(topic).partitions)
                ? NO_ERROR
@@ -259,32 +259,32 @@ ModernGroup* ClusterModel::find_modern(const std::string& name) {
     return group != nullptr && group->modern ? &*group->modern : nullptr;
 }
 
-const ModernGroup::Member* ClusterModel::find_modern_member(const Membership& claim) {
+const ModernGroup::Member* ClusterModel::find_modern_member(const MemberClaim& claim) {
     const ModernGroup* group = find_modern(claim.group);
-    return group != nullptr && group->members().contains(claim.member_id)
-               ? &group->members().at(claim.member_id)
+    return group != nullptr && group->members().contains(claim.member.member_id)
+               ? &group->members().at(claim.member.member_id)
                : nullptr;
 }
 
-ConsumerGroupHeartbeat::Response ClusterModel::beat(const ConsumerGroupHeartbeat& request,
-                                                    const ModernGroup::Interest& interest,
-                                                    const ModernGroup::Arrival& arrival) {
-    const std::string& name = request.member.group;
+ConsumerGroupHeartbeatResponse ClusterModel::beat(const ConsumerGroupHeartbeatRequest& request,
+                                                  const ModernGroup::Interest& interest,
+                                                  const ModernGroup::Arrival& arrival) {
+    const std::string& name = request.group;
     if (ModernGroup* modern = find_modern(name)) {
         auto response = modern->beat(request, interest, arrival);
         groups.at(name).settle_protocol(arrival.at);
         return response;
     }
-    if (request.member.generation != ConsumerGroupHeartbeat::JOINS) return {UNKNOWN_MEMBER_ID};
+    if (request.member_epoch != JOIN_EPOCH) return {{UNKNOWN_MEMBER_ID}};
     ModernGroup modern(rules, [this](const std::string& topic) {
         return topics.contains(topic)
                    ? static_cast<std::int32_t>(topics.at(topic).partitions.size())
                    : 0;
     });
     if (groups.contains(name) && !modern.take_over(groups.at(name).classic.current(), arrival.at))
-        return {GROUP_ID_NOT_FOUND};
+        return {{GROUP_ID_NOT_FOUND}};
     auto response = modern.beat(request, interest, arrival);
-    if (response.error != NO_ERROR) return response;
+    if (response.status.code != NO_ERROR) return response;
     ModelGroup& group = find_or_add_group(name);
     group.classic.replace({}, arrival.at);
     group.modern = std::move(modern);

@@ -6,6 +6,7 @@
 #include "sim/image/kafka_batch.h"
 #include "sim/kafka/acl_model.h"
 #include "sim/kafka/modern_group.h"
+#include "sim/kafka/scram_client.h"
 #include "sim/kafka/transaction_model.h"
 
 namespace mortar::sim::kafka_wire {
@@ -40,14 +41,14 @@ struct ModelTopic {
 
 struct ModelGroup {
     ClassicGroup classic;
-    std::map<TopicPartition, OffsetFetch::Committed> offsets = {};
+    std::map<TopicPartition, OffsetFetchResponse::Partition> offsets = {};
     bool has_committed = false;
     std::optional<ModernGroup> modern = {};  // `classic` is empty meanwhile
 
     Names subscriptions() const;
     bool is_empty() const;
-    std::int16_t heartbeat(const Membership& claim, MonoTime now);
-    std::int16_t leave(const LeaveGroup::Member& name, MonoTime now);
+    Code heartbeat(const MemberClaim& claim, MonoTime now);
+    Code leave(const MemberName& name, MonoTime now);
     // After each request or deadline that may have changed the members.
     void settle_protocol(MonoTime now);
 };
@@ -74,7 +75,7 @@ struct ClusterModel {
     bool may_use_group(std::size_t token, Need need, const std::string& group) const;
     // The two halves of may_use_group: for a group's topics, and for members that have none.
     bool may_use_topics_of(std::size_t token, Need need, const std::string& group) const;
-    std::int16_t worker_group_error(std::size_t token, Need need, const std::string& group) const;
+    Code worker_group_error(std::size_t token, Need need, const std::string& group) const;
     bool has_workers(const std::string& group) const;
     bool has_reserved(std::size_t token, const std::string& group) const;
     // type: acl::GROUP or acl::TRANSACTIONAL_ID.
@@ -91,7 +92,7 @@ struct ClusterModel {
     bool is_administrator(std::size_t token) const;
     bool may_monitor(std::size_t token) const { return may_on_cluster(token, acl::DESCRIBE); }
     bool may_on_cluster(std::size_t token, std::int8_t operation) const;
-    std::int16_t cluster_error(std::size_t token, std::int8_t operation) const {
+    Code cluster_error(std::size_t token, std::int8_t operation) const {
         return may_on_cluster(token, operation) ? NO_ERROR : CLUSTER_AUTHORIZATION_FAILED;
     }
     Names topics_of(const std::string& group) const;
@@ -99,18 +100,18 @@ struct ClusterModel {
     const Permissions& rights_of(std::size_t token) const;
 
     // Rights come before existence, except that an unknown id has no name to check.
-    std::int16_t topic_error(std::size_t token, Need need, const std::string& topic,
-                             bool is_by_id = false) const;
-    std::int16_t partition_error(std::size_t token, Need need, const TopicPartition& partition,
-                                 bool is_by_id = false) const;
+    Code topic_error(std::size_t token, Need need, const std::string& topic,
+                     bool is_by_id = false) const;
+    Code partition_error(std::size_t token, Need need, const TopicPartition& partition,
+                         bool is_by_id = false) const;
     ModelPartition& partition(const TopicPartition& which);
     ModelGroup* find_group(const std::string& name);
     ModelGroup& find_or_add_group(const std::string& name);
     ModernGroup* find_modern(const std::string& name);
-    const ModernGroup::Member* find_modern_member(const Membership& claim);
-    ConsumerGroupHeartbeat::Response beat(const ConsumerGroupHeartbeat& request,
-                                          const ModernGroup::Interest& interest,
-                                          const ModernGroup::Arrival& arrival);
+    const ModernGroup::Member* find_modern_member(const MemberClaim& claim);
+    ConsumerGroupHeartbeatResponse beat(const ConsumerGroupHeartbeatRequest& request,
+                                        const ModernGroup::Interest& interest,
+                                        const ModernGroup::Arrival& arrival);
 
     MonoTime next_deadline() const;
     void reach_deadline();

@@ -55,22 +55,23 @@ class Conversation {
     // It uses a connection on which no other request waits.
     template <class Request>
     ExchangePtr send(Route route, const Request& request) {
-        return start(Request::API, route,
-                     encode(request, Request::API.encoding(route.version, topic_ids_)),
+        return start(API_OF<Request>, route,
+                     encode(request, API_OF<Request>.encoding(route.version, topic_ids_)),
                      to_text(request, route.version));
     }
     // Runs the world until the exchange has ended. False if it has not.
     bool await(const Exchange& exchange, Duration within);
     template <class Request>
-    typename Request::Response receive(const Exchange& exchange, Duration within = PATIENCE) {
+    ResponseTo<Request> receive(const Exchange& exchange, Duration within = PATIENCE) {
         if (!await_body(exchange, within)) return {};
-        auto response = decode<typename Request::Response>(
-            *exchange.body, exchange.api.encoding(exchange.route.version, topic_ids_));
-        expect(response.has_value(), "the response decodes");
-        return response ? std::move(*response) : typename Request::Response();
+        auto response = decode<ResponseTo<Request>>(
+            *exchange.body, exchange.api.encoding(exchange.route.version, topic_ids_),
+            Decoding::EXACT);
+        expect(response.has_value(), "the response decodes, and encodes to the same bytes");
+        return response ? std::move(*response) : ResponseTo<Request>();
     }
     template <class Request>
-    typename Request::Response call(Route route, const Request& request) {
+    ResponseTo<Request> call(Route route, const Request& request) {
         return receive<Request>(*send(route, request));
     }
 
@@ -82,7 +83,7 @@ class Conversation {
     Duration last_duration() const { return last_duration_; }
     void expect(bool is_met, std::string_view rule);
     template <class Request>
-    void check(Route route, const Request& request, const typename Request::Response& predicted) {
+    void check(Route route, const Request& request, const ResponseTo<Request>& predicted) {
         compare(predicted, call(route, request));
     }
 

@@ -11,26 +11,26 @@ namespace {
 
 constexpr std::int32_t AMPLE_BYTES = 1 << 20;
 
-using FetchPositions = std::map<TopicPartition, Fetch::Partition>;
+using FetchPositions = std::map<TopicPartition, FetchRequest::Partition>;
 
-Fetch fetch_of(const FetchPositions& positions) {
-    Fetch request{.bytes_max = 4 * AMPLE_BYTES};
+FetchRequest fetch_of(const FetchPositions& positions) {
+    FetchRequest request{.bytes_min = 1, .bytes_max = 4 * AMPLE_BYTES};
     for (const auto& [partition, asked] : positions)
         add_partition(request.topics, partition.first, asked);
     return request;
 }
 
-FetchPositions positions_in(const Fetch& request) {
+FetchPositions positions_in(const FetchRequest& request) {
     FetchPositions positions;
-    for (const auto& [name, partitions] : request.topics) {
-        for (const Fetch::Partition& asked : partitions)
+    for (const auto& [name, partitions, topic_id] : request.topics) {
+        for (const FetchRequest::Partition& asked : partitions)
             positions[{name, asked.index}] = asked;
     }
     return positions;
 }
 
-Fetch::Partition draw_position(Trial& trial, const TopicPartition& partition) {
-    Fetch::Partition asked{partition.second, 0, AMPLE_BYTES, draw_leader_epoch(trial)};
+FetchRequest::Partition draw_position(Trial& trial, const TopicPartition& partition) {
+    FetchRequest::Partition asked{partition.second, 0, AMPLE_BYTES, draw_leader_epoch(trial)};
     if (trial.model.partition_error(0, Need::SEE, partition) != NO_ERROR) return asked;
     const ModelPartition& log = trial.model.partition(partition);
     asked.offset = trial.rng.one_in(8) ? trial.one_of({log.start - 1, log.end() + 1})
@@ -41,15 +41,15 @@ Fetch::Partition draw_position(Trial& trial, const TopicPartition& partition) {
 }
 
 // Without its records.
-Fetch::Fetched predict_fetched(Trial& trial, Route route, const TopicPartition& partition,
-                               const Fetch::Partition& asked) {
-    const std::int16_t error = leader_error(trial, Fetch::API, route, Need::CONSUME, partition,
-                                            route.version >= 9 ? asked.leader_epoch : -1);
+FetchResponse::Partition predict_fetched(Trial& trial, Route route, const TopicPartition& partition,
+                                         const FetchRequest::Partition& asked) {
+    const Code error = leader_error(trial, api::FETCH, route, Need::CONSUME, partition,
+                                    route.version >= 9 ? asked.leader_epoch : -1);
     if (error != NO_ERROR) return {asked.index, error};
     const ModelPartition& log = trial.model.partition(partition);
     if (asked.offset < log.start || asked.offset > log.end())
         return {asked.index, OFFSET_OUT_OF_RANGE};
-    return {asked.index, NO_ERROR, log.end(), log.stable(), {}, log.start};
+    return {asked.index, NO_ERROR, log.end(), log.stable(), log.start};
 }
 
 // A stored batch comes whole, unless the client cannot take it or must not see its beginning.
@@ -101,19 +101,19 @@ std::int64_t compare_records(Trial& trial, Route route, const TopicPartition& pa
 
 // The response must list exactly these partitions. Returns the positions that have advanced.
 FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& listed,
-                             std::int32_t bytes_max, const Fetch::Response& response) {
-    Fetch::Response predicted;
+                             std::int32_t bytes_max, const FetchResponse& response) {
+    FetchResponse predicted;
     for (const auto& [partition, asked] : listed)
         add_partition(predicted.topics, partition.first,
                       predict_fetched(trial, route, partition, asked));
-    std::multimap<TopicPartition, Fetch::Fetched> sorted;
-    for (const auto& [name, partitions] : response.topics) {
-        for (const Fetch::Fetched& fetched : partitions)
+    std::multimap<TopicPartition, FetchResponse::Partition> sorted;
+    for (const auto& [name, partitions, topic_id] : response.topics) {
+        for (const FetchResponse::Partition& fetched : partitions)
             sorted.emplace(TopicPartition(name, fetched.index), fetched);
     }
-    Fetch::Response seen{response.error};
+    FetchResponse seen{response.code};
     for (auto& [partition, fetched] : sorted) {
-        if (fetched.error == NO_ERROR) fetched.batches.clear();
+        if (fetched.code == NO_ERROR) fetched.batches.clear();
         add_partition(seen.topics, partition.first, fetched);
     }
     trial.talk.compare(predicted, seen);
@@ -121,10 +121,10 @@ FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& li
 
     FetchPositions advanced;
     std::int64_t total_bytes = 0;
-    for (const auto& [name, partitions] : response.topics) {
-        for (const Fetch::Fetched& fetched : partitions) {
-            if (fetched.error != NO_ERROR) continue;
-            const Fetch::Partition& asked = listed.at({name, fetched.index});
+    for (const auto& [name, partitions, topic_id] : response.topics) {
+        for (const FetchResponse::Partition& fetched : partitions) {
+            if (fetched.code != NO_ERROR) continue;
+            const FetchRequest::Partition& asked = listed.at({name, fetched.index});
             const std::int64_t next =
                 compare_records(trial, route, {name, fetched.index}, asked.offset,
                                 std::min(bytes_max, asked.bytes_max), fetched.batches);
@@ -134,9 +134,8 @@ FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& li
                                   (total_bytes == 0 && next == asked.offset + 1),
                               "only the first record of a response exceeds a limit");
             total_bytes += std::ssize(fetched.batches);
-            trial.talk.expect(
-                next == fetched.high_watermark || (total_bytes > 0 && room < AMPLE_BYTES),
-                "a response has at least one record, and all if there is room");
+            trial.talk.expect(next == fetched.end || (total_bytes > 0 && room < AMPLE_BYTES),
+                              "a response has at least one record, and all if there is room");
             if (next > asked.offset)
                 advanced[{name, fetched.index}] = {fetched.index, next, asked.bytes_max};
         }
@@ -144,12 +143,12 @@ FetchPositions compare_fetch(Trial& trial, Route route, const FetchPositions& li
     return advanced;
 }
 
-void check_fetch(Trial& trial, Route route, const Fetch& request) {
+void check_fetch(Trial& trial, Route route, const FetchRequest& request) {
     const auto response = trial.talk.call(route, request);
     compare_fetch(trial, route, positions_in(request), request.bytes_max, response);
     const bool has_news = std::ranges::any_of(response.topics, [](const auto& topic) {
         return std::ranges::any_of(topic.partitions, [](const auto& each) {
-            return each.error != NO_ERROR || !each.batches.empty();
+            return each.code != NO_ERROR || !each.batches.empty();
         });
     });
     const Duration due = milliseconds(has_news || request.bytes_min == 0 ? 0 : request.wait_ms_max);
@@ -161,7 +160,7 @@ void check_fetch(Trial& trial, Route route, const Fetch& request) {
 // What a client remembers of its fetch session.
 class SessionClient {
   public:
-    explicit SessionClient(Trial& trial) : trial_(trial), route_(trial.draw_route(Fetch::API, 7)) {
+    explicit SessionClient(Trial& trial) : trial_(trial), route_(trial.draw_route(api::FETCH, 7)) {
         route_.broker = trial.leader;
         route_.has_session = true;
     }
@@ -172,7 +171,7 @@ class SessionClient {
             for (const TopicPartition& partition : trial_.draw_partitions())
                 moved_[partition] = draw_position(trial_, partition);
         }
-        Fetch request = next_request();
+        FetchRequest request = next_request();
         if (positions_.size() > 1 && trial_.rng.one_in(2)) {
             const TopicPartition dropped = trial_.any_of(positions_).first;
             if (!moved_.contains(dropped)) {
@@ -193,17 +192,18 @@ class SessionClient {
         for (const auto& [partition, asked] : positions_) {
             moved_[partition] = draw_position(trial_, partition);
             if (moved_[partition].offset >= 0 &&
-                predict_fetched(trial_, route_, partition, moved_[partition]).high_watermark >
+                predict_fetched(trial_, route_, partition, moved_[partition]).end >
                     moved_[partition].offset)
                 unserved.insert(partition);
         }
         for (std::size_t left = unserved.size(); left > 0; --left) {
-            Fetch request = next_request();
+            FetchRequest request = next_request();
             request.bytes_max = 1;
             moved_.clear();
             ++session_epoch_;
-            for (const auto& [name, partitions] : trial_.talk.call(route_, request).topics) {
-                for (const Fetch::Fetched& fetched : partitions) {
+            for (const auto& [name, partitions, topic_id] :
+                 trial_.talk.call(route_, request).topics) {
+                for (const FetchResponse::Partition& fetched : partitions) {
                     if (!fetched.batches.empty()) unserved.erase({name, fetched.index});
                 }
             }
@@ -212,7 +212,7 @@ class SessionClient {
     }
 
     void expect_refusal() {
-        Fetch request = next_request();
+        FetchRequest request = next_request();
         const bool has_wrong_id = trial_.rng.one_in(2);
         if (has_wrong_id) request.session_id ^= 1 << 20;
         if (!has_wrong_id) request.session_epoch += trial_.one_of({-1, 1});
@@ -222,8 +222,8 @@ class SessionClient {
     }
 
   private:
-    Fetch next_request() {
-        Fetch request = fetch_of(moved_);
+    FetchRequest next_request() {
+        FetchRequest request = fetch_of(moved_);
         request.session_id = id_;
         request.session_epoch = session_epoch_;
         for (const auto& [partition, asked] : moved_)
@@ -235,10 +235,11 @@ class SessionClient {
     FetchPositions take_news() {
         FetchPositions news;
         for (const auto& [partition, asked] : positions_) {
-            const Fetch::Fetched fetched = predict_fetched(trial_, route_, partition, asked);
-            const std::pair range(fetched.start_offset, fetched.high_watermark);
-            if (std::exchange(told_[partition], range) != range || fetched.error != NO_ERROR ||
-                asked.offset < fetched.high_watermark)
+            const FetchResponse::Partition fetched =
+                predict_fetched(trial_, route_, partition, asked);
+            const std::pair range(fetched.log_start, fetched.end);
+            if (std::exchange(told_[partition], range) != range || fetched.code != NO_ERROR ||
+                asked.offset < fetched.end)
                 news[partition] = asked;
         }
         return news;
@@ -262,13 +263,13 @@ void step_fetch(Trial& trial) {
         positions[partition] = draw_position(trial, partition);
         if (trial.rng.one_in(3)) positions[partition].bytes_max = trial.number(1, 300);
     }
-    Fetch request = fetch_of(positions);
+    FetchRequest request = fetch_of(positions);
     if (trial.rng.one_in(3)) request.bytes_max = trial.number(1, 400);
     request.wait_ms_max = trial.one_of({0, 60});
     request.bytes_min = trial.one_of({0, 1, 1});
     // step_fetch_committed knows what differs.
     if (!trial.has_transactions) request.isolation_level = trial.one_of<std::int8_t>({0, 1});
-    check_fetch(trial, trial.draw_route(Fetch::API), request);
+    check_fetch(trial, trial.draw_route(api::FETCH), request);
 }
 
 void read_back_records(Trial& trial) {
@@ -276,7 +277,7 @@ void read_back_records(Trial& trial) {
     for (const TopicPartition& partition : trial.all_partitions())
         positions[partition] = {partition.second, trial.model.partition(partition).start,
                                 AMPLE_BYTES};
-    check_fetch(trial, trial.direct(Fetch::API), fetch_of(positions));
+    check_fetch(trial, trial.direct(api::FETCH), fetch_of(positions));
 }
 
 // A record in any partition ends the wait, unless the client wants more.
@@ -286,18 +287,18 @@ void step_long_poll(Trial& trial) {
         positions[partition] = {partition.second, trial.model.partition(partition).end(),
                                 AMPLE_BYTES};
     if (positions.empty()) return;
-    Fetch request = fetch_of(positions);
+    FetchRequest request = fetch_of(positions);
     request.wait_ms_max = trial.one_of({300, 300, 300, 1'500});
     request.bytes_min = trial.one_of({1, 1, AMPLE_BYTES});
-    const Route route = trial.direct(Fetch::API);
+    const Route route = trial.direct(api::FETCH);
     const ExchangePtr poll = trial.talk.send(route, request);
     trial.cluster.wait(milliseconds(10));
     const auto& [partition, asked] = trial.any_of(positions);
-    produce_to(trial, trial.direct(Produce::API), {partition});
+    produce_to(trial, trial.direct(api::PRODUCE), {partition});
     const bool is_woken =
         request.bytes_min == 1 && trial.model.partition(partition).end() > asked.offset;
     const Duration wait = milliseconds(is_woken ? 0 : request.wait_ms_max);
-    const auto response = trial.talk.receive<Fetch>(*poll, wait + DEADLINE_MARGIN);
+    const auto response = trial.talk.receive<FetchRequest>(*poll, wait + DEADLINE_MARGIN);
     trial.talk.expect(trial.talk.last_duration() >= wait, "a Fetch waits for its minimum of bytes");
     compare_fetch(trial, route, positions, request.bytes_max, response);
 }

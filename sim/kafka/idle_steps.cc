@@ -9,33 +9,32 @@ namespace mortar::sim::kafka_wire {
 namespace {
 
 // It stays without heartbeats.
-LeaveGroup add_lasting_member(Trial& trial, const std::string& name,
-                              const std::string& protocol_type) {
+LeaveGroupRequest add_lasting_member(Trial& trial, const std::string& name,
+                                     const std::string& protocol_type) {
     ClassicGroup& group = trial.model.find_or_add_group(name).classic;
-    const JoinGroup join{{name, -1, "", "lasting"},
-                         1'800'000,
-                         1'000,
-                         protocol_type,
-                         {{"range", encode(Subscription{{"b"}})}}};
+    const JoinGroupRequest join{name,          1'800'000,
+                                1'000,         {"", "lasting"},
+                                protocol_type, {{"range", encode(Subscription{{"b"}})}}};
     const MonoTime sent_at = trial.now();
-    const auto joined = trial.talk.call(trial.direct(JoinGroup::API), join);
-    group.join(join, {1, JoinGroup::API.version_max, sent_at, 0, joined.member_id});
+    const auto joined = trial.talk.call(trial.direct(api::JOIN_GROUP), join);
+    group.join(join, {1, api::JOIN_GROUP.version_max, sent_at, 0, joined.member_id});
     if (group.phase() == ClassicGroup::Phase::JOINING) group.reach_deadline();
-    const SyncGroup sync{{name, joined.generation, joined.member_id}, {}, protocol_type, "range"};
-    trial.talk.call(trial.direct(SyncGroup::API), sync);
-    group.sync(sync, {1, SyncGroup::API.version_max, trial.now()});
+    const SyncGroupRequest sync{
+        {name, joined.generation, {joined.member_id}}, {}, protocol_type, "range"};
+    trial.talk.call(trial.direct(api::SYNC_GROUP), sync);
+    group.sync(sync, {1, api::SYNC_GROUP.version_max, trial.now()});
     trial.model.outbox = {};
     return {name, {{joined.member_id}}};
 }
 
 // It gets an id and never comes back, so the next rebalance waits for it.
 void invite_worker(Trial& trial, const std::string& name) {
-    const JoinGroup join{{name}, 60'000, 1'000, "connect", {{"range"}}};
+    const JoinGroupRequest join{name, 60'000, 1'000, {}, "connect", {{"range"}}};
     const MonoTime sent_at = trial.now();
-    const auto invited = trial.talk.call(trial.direct(JoinGroup::API), join);
-    trial.talk.expect(invited.error == MEMBER_ID_REQUIRED, "a new member is given an id first");
+    const auto invited = trial.talk.call(trial.direct(api::JOIN_GROUP), join);
+    trial.talk.expect(invited.code == MEMBER_ID_REQUIRED, "a new member is given an id first");
     trial.model.groups.at(name).classic.join(
-        join, {1, JoinGroup::API.version_max, sent_at, 0, invited.member_id});
+        join, {1, api::JOIN_GROUP.version_max, sent_at, 0, invited.member_id});
     trial.model.outbox = {};
 }
 
@@ -55,7 +54,7 @@ void leave_groups_idle(Trial& trial) {
 void let_groups_expire(Trial& trial) {
     constexpr Duration RETENTION = seconds(std::int64_t{60} * TRIAL_RETENTION_MINUTES);
     const auto commit = [&trial](const std::string& group) {
-        commit_offsets(trial, trial.direct(OffsetCommit::API), {{group}, {{"b", {{0, 1}}}}});
+        commit_offsets(trial, trial.direct(api::OFFSET_COMMIT), {{group}, {{"b", {{0, 1}}}}});
         return trial.now();
     };
     // Each of up to two restarts may add a 16th.
@@ -72,12 +71,12 @@ void let_groups_expire(Trial& trial) {
     commit("g2");
     const MonoTime h_used_at = commit("h");
     pass_time(trial, seconds(trial.number(15, 25)));
-    const LeaveGroup leave = add_lasting_member(trial, "g2", "consumer");
+    const LeaveGroupRequest leave = add_lasting_member(trial, "g2", "consumer");
     const MonoTime g1_used_at = commit("g1");
     restart_cluster(trial);
     expect_expiry("h", h_used_at);
     expect_expiry("g1", g1_used_at);
-    leave_group(trial, trial.direct(LeaveGroup::API), leave);
+    leave_group(trial, trial.direct(api::LEAVE_GROUP), leave);
     const MonoTime g2_used_at = trial.now();
     if (trial.rng.one_in(2)) restart_cluster(trial);
     expect_expiry("g2", g2_used_at);
@@ -92,7 +91,7 @@ void ask_about_idle_workers(Trial& trial) {
     trial.talk.add_token(*secret, "consume b");
     trial.model.tokens[OUTSIDER] = rights;
 
-    const LeaveGroup leave = add_lasting_member(trial, "g1", "connect");
+    const LeaveGroupRequest leave = add_lasting_member(trial, "g1", "connect");
     restart_cluster(trial);
     trial.talk.expect(
         trial.model.worker_group_error(OUTSIDER, Need::SEE, "g1") == COORDINATOR_NOT_AVAILABLE,
@@ -101,7 +100,7 @@ void ask_about_idle_workers(Trial& trial) {
     describe_lag(trial, OUTSIDER, "g1");
 
     invite_worker(trial, "g1");
-    leave_group(trial, trial.direct(LeaveGroup::API), leave);
+    leave_group(trial, trial.direct(api::LEAVE_GROUP), leave);
     trial.talk.expect(trial.model.has_workers("g1"), "the group rebalances without members");
     describe_lag(trial, OUTSIDER, "g1");
 }

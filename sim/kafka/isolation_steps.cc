@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "sim/base/kafka_cluster_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/base/kafka_isolation.h"
 #include "sim/kafka/transaction_steps.h"
 
@@ -22,19 +22,19 @@ struct Scan {
 };
 
 // It names the topic, whose id a restore may change.
-Fetch::Fetched fetch_once(Trial& trial, const Scan& scan) {
+FetchResponse::Partition fetch_once(Trial& trial, const Scan& scan) {
     const auto& [topic, index] = scan.partition;
     const Route route{0, trial.leader,
-                      trial.number(Fetch::API.version_min, Fetch::API.topic_ids_since - 1)};
-    const auto response =
-        trial.talk.call(route, Fetch{0,
-                                     0,
-                                     WHOLE_LOG_BYTES,
-                                     scan.isolation_level,
-                                     {{topic, {{index, scan.offset, scan.bytes_max}}}}});
+                      trial.number(api::FETCH.version_min, api::FETCH.topic_ids_since - 1)};
+    const auto response = trial.talk.call(
+        route, FetchRequest{.wait_ms_max = 0,
+                            .bytes_min = 0,
+                            .bytes_max = WHOLE_LOG_BYTES,
+                            .topics = {{topic, {{index, scan.offset, scan.bytes_max}}}},
+                            .isolation_level = scan.isolation_level});
     if (!trial.goes_on()) return {};
-    const Fetch::Fetched& fetched = response.topics.at(0).partitions.at(0);
-    trial.talk.compare(ErrorResponse(), {fetched.error});
+    const FetchResponse::Partition& fetched = response.topics.at(0).partitions.at(0);
+    trial.talk.compare(HeartbeatResponse(), {fetched.code});
     return fetched;
 }
 
@@ -43,11 +43,14 @@ std::vector<std::int64_t> consume(Trial& trial, Scan scan) {
     const ModelPartition& log = trial.model.partition(scan.partition);
     const std::int64_t end =
         std::max(scan.offset, scan.isolation_level == READ_COMMITTED ? log.stable() : log.end());
+    const auto with_ends = [](std::int64_t high_watermark, std::int64_t stable_end) {
+        return FetchResponse{.topics = {{"", {{0, NO_ERROR, high_watermark, stable_end}}}}};
+    };
     std::vector<std::int64_t> offsets;
     do {
-        const Fetch::Fetched fetched = fetch_once(trial, scan);
-        trial.talk.compare(Fetch::Fetched{0, NO_ERROR, log.end(), log.stable()},
-                           {0, NO_ERROR, fetched.high_watermark, fetched.last_stable_offset});
+        const FetchResponse::Partition fetched = fetch_once(trial, scan);
+        trial.talk.compare(with_ends(log.end(), log.stable()),
+                           with_ends(fetched.end, fetched.stable_end));
         const std::int64_t from = scan.offset;
         BatchFilter filter(fetched.aborted);
         for (const Batch& batch : decode_batches(fetched.batches).value_or(std::vector<Batch>())) {
@@ -86,8 +89,8 @@ void check_committed(Trial& trial, const Scan& scan) {
 }
 
 void describe_open_producers(Trial& trial, const TopicPartition& partition) {
-    const auto response = trial.talk.call(trial.direct(DescribeProducers::API),
-                                          DescribeProducers{by_topic({partition})});
+    const auto response = trial.talk.call(trial.direct(api::DESCRIBE_PRODUCERS),
+                                          DescribeProducersRequest{by_topic({partition})});
     if (!trial.goes_on()) return;
     const ModelPartition& log = trial.model.partition(partition);
     std::map<std::int64_t, std::int64_t> predicted;
@@ -95,8 +98,8 @@ void describe_open_producers(Trial& trial, const TopicPartition& partition) {
         predicted[producer_id] = std::max(log.start, *offsets.begin());
     std::map<std::int64_t, std::int64_t> seen;
     for (const auto& producer : response.topics.at(0).partitions.at(0).producers) {
-        if (producer.transaction_start >= 0)
-            seen[producer.id] = std::max(log.start, producer.transaction_start);
+        if (producer.transaction_offset >= 0)
+            seen[producer.producer_id] = std::max(log.start, producer.transaction_offset);
     }
     trial.talk.expect(predicted == seen,
                       fmt::format("open transactions {}, but got {}", predicted, seen));
@@ -133,9 +136,10 @@ void await_compaction(Trial& trial, const TopicPartition& partition) {
     expect_offsets(trial, predicted, seen);
 }
 
-void configure_transaction_topic(Trial& trial, const std::vector<Setting>& settings) {
-    trial.talk.check(trial.direct(AlterConfigs::API), AlterConfigs{{{TRANSACTION_TOPIC, settings}}},
-                     {{{TRANSACTION_TOPIC}}});
+void configure_transaction_topic(Trial& trial, const std::vector<ConfigChange>& settings) {
+    trial.talk.check(trial.direct(api::ALTER_CONFIGS),
+                     AlterConfigsRequest{{{.name = TRANSACTION_TOPIC, .changes = settings}}},
+                     {{{.name = TRANSACTION_TOPIC}}});
 }
 
 }  // namespace
@@ -164,10 +168,15 @@ void step_fetch_committed(Trial& trial) {
     check_committed(trial, {partition, trial.number(log.start, log.end()), READ_COMMITTED,
                             trial.one_of({1, 200, WHOLE_LOG_BYTES})});
     // These versions have an isolation level, and no leader epoch.
-    trial.talk.check(
-        {0, trial.leader, trial.number(2, 3)},
-        ListOffsets{{{partition.first, {{partition.second, LATEST_TIME}}}}, READ_COMMITTED},
-        {{{partition.first, {{partition.second, NO_ERROR, -1, log.stable()}}}}});
+    trial.talk.check({0, trial.leader, trial.number(2, 3)},
+                     ListOffsetsRequest{{{partition.first, {{partition.second, LATEST_TIME}}}},
+                                        READ_COMMITTED,
+                                        LIST_TIMEOUT_MS},
+                     {{{partition.first,
+                        {{.code = NO_ERROR,
+                          .offset = log.stable(),
+                          .timestamp_unix_ms = -1,
+                          .index = partition.second}}}}});
     describe_open_producers(trial, partition);
 }
 
@@ -180,42 +189,46 @@ void step_fetch_stable_offsets(Trial& trial) {
     auto offsets = trial.model.groups.at(ModelTransaction::GROUP).offsets;
     for (const auto& [id, transaction] : trial.model.transactions) {
         for (const auto& [partition, pending] : transaction.offsets)
-            offsets[partition] = {.index = pending.index, .error = UNSTABLE_OFFSET_COMMIT};
+            offsets[partition] = {.index = pending.index, .code = UNSTABLE_OFFSET_COMMIT};
     }
-    OffsetFetch::Group predicted{ModelTransaction::GROUP};
+    OffsetFetchResponse::Group predicted{ModelTransaction::GROUP};
     for (const TopicPartition& partition : trial.all_partitions()) {
         offsets[partition].index = partition.second;
         add_partition(predicted.topics, partition.first, offsets[partition]);
     }
     trial.talk.check({0, trial.leader, trial.number(7, 9)},
-                     OffsetFetch{{{predicted.group, by_topic(trial.all_partitions())}}, true},
+                     OffsetFetchRequest{{{predicted.name, by_topic(trial.all_partitions())}}, true},
                      {{predicted}});
 }
 
 void read_back_transactions(Trial& trial) {
-    DescribeTransactions request{{"unused"}};
-    DescribeTransactions::Response described{{{TRANSACTIONAL_ID_NOT_FOUND, "unused"}}};
-    ListTransactions filter;
+    DescribeTransactionsRequest request{{"unused"}};
+    DescribeTransactionsResponse described{{{TRANSACTIONAL_ID_NOT_FOUND, "unused"}}};
+    ListTransactionsRequest filter;
     if (trial.rng.one_in(2)) filter.states = {"Ongoing"};
-    ListTransactions::Response listed;
+    ListTransactionsResponse listed;
     for (const auto& [id, each] : trial.model.transactions) {
-        request.transactional_ids.push_back(id);
+        request.ids.push_back(id);
         described.transactions.push_back(
-            {NO_ERROR, id, each.state, each.timeout_ms, each.producer,
-             by_topic({each.partitions.begin(), each.partitions.end()})});
+            {.code = NO_ERROR,
+             .id = id,
+             .state = each.state,
+             .timeout_ms = each.timeout_ms,
+             .producer = each.producer,
+             .topics = by_topic({each.partitions.begin(), each.partitions.end()})});
         if (filter.states.empty() || each.is_open())
             listed.transactions.push_back({id, each.producer.id, each.state});
     }
-    trial.talk.check(trial.direct(DescribeTransactions::API), request, described);
-    trial.talk.check({0, trial.leader, trial.number(0, ListTransactions::API.version_max)}, filter,
+    trial.talk.check(trial.direct(api::DESCRIBE_TRANSACTIONS), request, described);
+    trial.talk.check({0, trial.leader, trial.number(0, api::LIST_TRANSACTIONS.version_max)}, filter,
                      listed);
 }
 
 void compact_transaction_topic(Trial& trial) {
-    configure_transaction_topic(trial,
-                                {{"cleanup.policy", trial.one_of({"compact", "compact,delete"})},
-                                 {"min.cleanable.dirty.ratio", "0"},
-                                 {"segment.ms", "1"}});
+    configure_transaction_topic(
+        trial, {{.name = "cleanup.policy", .value = trial.one_of({"compact", "compact,delete"})},
+                {.name = "min.cleanable.dirty.ratio", .value = "0"},
+                {.name = "segment.ms", .value = "1"}});
     for (const std::int32_t index : {0, 1})
         await_compaction(trial, {TRANSACTION_TOPIC, index});
     configure_transaction_topic(trial, {});

@@ -7,15 +7,16 @@ namespace mortar::sim::kafka_wire {
 
 namespace {
 
-Membership claim_of(const ClassicGroup& group, const std::string& member_id) {
-    Membership claim = group.current().members.at(member_id).request.member;
-    claim.member_id = member_id;
+MemberClaim claim_of(const ClassicGroup& group, const std::string& member_id) {
+    MemberClaim claim = claim_in(group.current().members.at(member_id).request);
+    claim.member.member_id = member_id;
     claim.generation = group.current().number;
     return claim;
 }
 
-JoinGroup draw_join(Trial& trial, const Membership& claim) {
-    JoinGroup request{claim, trial.number(1'000, 6'000), trial.number(500, 4'000)};
+JoinGroupRequest draw_join(Trial& trial, const MemberClaim& claim) {
+    JoinGroupRequest request{claim.group, trial.number(1'000, 6'000), trial.number(500, 4'000),
+                             claim.member, "consumer"};
     if (trial.rng.one_in(20)) request.session_timeout_ms = trial.one_of({999, 1'000, 1'800'001});
     if (trial.rng.one_in(20)) request.protocol_type = trial.one_of({"connect", "connect", ""});
     std::vector<std::string> protocols = {"range", "roundrobin", "sticky"};
@@ -35,10 +36,10 @@ JoinGroup draw_join(Trial& trial, const Membership& claim) {
     return request;
 }
 
-std::int16_t admission_error(Trial& trial, Route route, const JoinGroup& request) {
+Code admission_error(Trial& trial, Route route, const JoinGroupRequest& request) {
     const ClusterModel& model = trial.model;
-    const std::string& group = request.member.group;
-    if (const std::int16_t error = member_error(trial, route, request.member); error != NO_ERROR)
+    const std::string& group = request.group;
+    if (const Code error = member_error(trial, route, claim_in(request)); error != NO_ERROR)
         return error;
     if (!model.may_join(route.token, group, topics_in(request))) return GROUP_AUTHORIZATION_FAILED;
     if (request.session_timeout_ms < 1'000 || request.session_timeout_ms > 1'800'000)
@@ -48,23 +49,24 @@ std::int16_t admission_error(Trial& trial, Route route, const JoinGroup& request
 }
 
 // While the request waits, only a description of the group shows the id.
-std::string learn_member_id(Trial& trial, const Exchange& exchange, Membership claim) {
+std::string learn_member_id(Trial& trial, const Exchange& exchange, MemberClaim claim) {
     if (exchange.has_ended()) {
-        claim.member_id = trial.talk.receive<JoinGroup>(exchange).member_id;
+        claim.member.member_id = trial.talk.receive<JoinGroupRequest>(exchange).member_id;
     } else {
         for (const auto& group :
-             trial.talk.call(trial.direct(DescribeGroups::API), DescribeGroups{{claim.group}})
+             trial.talk
+                 .call(trial.direct(api::DESCRIBE_GROUPS), DescribeGroupsRequest{{claim.group}})
                  .groups) {
             for (const auto& member : group.members) {
                 if (!trial.known_members.contains(member.member_id))
-                    claim.member_id = member.member_id;
+                    claim.member.member_id = member.member_id;
             }
         }
     }
-    if (claim.member_id.empty()) return "a new id";
-    trial.talk.expect(trial.known_members.emplace(claim.member_id, claim).second,
+    if (claim.member.member_id.empty()) return "a new id";
+    trial.talk.expect(trial.known_members.emplace(claim.member.member_id, claim).second,
                       "a member id is never used again");
-    return claim.member_id;
+    return claim.member.member_id;
 }
 
 // It returns once the request has arrived.
@@ -75,37 +77,40 @@ ExchangePtr send_waiting(Trial& trial, Route route, const Request& request) {
     return trial.waiting[exchange->id] = exchange;
 }
 
-void join_mixed_group(Trial& trial, const Exchange& exchange, const JoinGroup& request,
+void join_mixed_group(Trial& trial, const Exchange& exchange, const JoinGroupRequest& request,
                       ClassicGroup::Arrival arrival) {
-    const std::string& name = request.member.group;
+    const std::string& name = request.group;
     ModernGroup& group = *trial.model.find_modern(name);
     trial.talk.await(exchange, Conversation::PATIENCE);
     if (request.member.member_id.empty())
-        arrival.new_member_id = learn_member_id(trial, exchange, request.member);
-    const std::string before = to_text(group.describe(name), 1);
+        arrival.new_member_id = learn_member_id(trial, exchange, claim_in(request));
+    const auto description = [&] {
+        return to_text(ConsumerGroupDescribeResponse{{group.describe(name)}}, 1);
+    };
+    const std::string before = description();
     trial.model.outbox.joins[exchange.id] = group.join(request, arrival);
-    if (to_text(group.describe(name), 1) != before) trial.expect_synced();
+    if (description() != before) trial.expect_synced();
     trial.model.groups.at(name).settle_protocol(arrival.at);
 }
 
-void join_group(Trial& trial, Route route, JoinGroup request) {
+void join_group(Trial& trial, Route route, JoinGroupRequest request) {
     ClusterModel& model = trial.model;
     if (route.version == 0) request.rebalance_timeout_ms = request.session_timeout_ms;
-    const std::int16_t error = admission_error(trial, route, request);
+    const Code error = admission_error(trial, route, request);
     const ExchangePtr exchange = send_waiting(trial, route, request);
     if (error != NO_ERROR) {
         model.outbox.joins[exchange->id] = {error};
         return;
     }
     ClassicGroup::Arrival arrival{exchange->id, route.version, exchange->sent_at, route.token};
-    if (const ModernGroup* modern = model.find_modern(request.member.group)) {
+    if (const ModernGroup* modern = model.find_modern(request.group)) {
         if (!modern->members().empty()) return join_mixed_group(trial, *exchange, request, arrival);
-        model.groups.at(request.member.group).modern.reset();
+        model.groups.at(request.group).modern.reset();
     }
     if (request.member.member_id.empty())
-        arrival.new_member_id = learn_member_id(trial, *exchange, request.member);
-    const bool is_new = !model.groups.contains(request.member.group);
-    ClassicGroup& group = model.find_or_add_group(request.member.group).classic;
+        arrival.new_member_id = learn_member_id(trial, *exchange, claim_in(request));
+    const bool is_new = !model.groups.contains(request.group);
+    ClassicGroup& group = model.find_or_add_group(request.group).classic;
     if (group.current().protocol_type == "consumer")
         group.expel_if(
             [&](const ClassicGroup::Member& member) {
@@ -121,16 +126,16 @@ void join_group(Trial& trial, Route route, JoinGroup request) {
         trial.expect_synced();
     }
     if (is_new && group.current().members.empty() && group.invited().empty())
-        model.groups.erase(request.member.group);
+        model.groups.erase(request.group);
 }
 
-void join_group(Trial& trial, const JoinGroup& request) {
-    join_group(trial, member_route(trial, JoinGroup::API, request.member, 5), request);
+void join_group(Trial& trial, const JoinGroupRequest& request) {
+    join_group(trial, member_route(trial, api::JOIN_GROUP, claim_in(request), 5), request);
 }
 
 void join_unchanged(Trial& trial, const ClassicGroup& group, const std::string& member_id,
                     bool has_restarted) {
-    JoinGroup request = group.current().members.at(member_id).request;
+    JoinGroupRequest request = group.current().members.at(member_id).request;
     request.member.member_id = has_restarted ? "" : member_id;
     join_group(trial, request);
 }
@@ -153,15 +158,15 @@ std::vector<NamedBytes> draw_assignments(Trial& trial, const ClassicGroup::Gener
     return assignments;
 }
 
-void sync_group(Trial& trial, const Membership& claim) {
-    const Route route = member_route(trial, SyncGroup::API, claim, 3);
+void sync_group(Trial& trial, const MemberClaim& claim) {
+    const Route route = member_route(trial, api::SYNC_GROUP, claim, 3);
     ModelGroup* group = trial.model.find_group(claim.group);
     const ClassicGroup::Generation current =
         group != nullptr ? group->classic.current() : ClassicGroup::Generation();
-    SyncGroup request{claim,
-                      {},
-                      trial.rng.one_in(24) ? "other" : current.protocol_type,
-                      trial.rng.one_in(24) ? "other" : current.protocol};
+    SyncGroupRequest request{claim,
+                             {},
+                             trial.rng.one_in(24) ? "other" : current.protocol_type,
+                             trial.rng.one_in(24) ? "other" : current.protocol};
     // Only the leader's count, and it may leave a member out.
     for (const auto& [id, member] : current.members) {
         if (!trial.rng.one_in(6))
@@ -174,10 +179,10 @@ void sync_group(Trial& trial, const Membership& claim) {
         request.protocol_type = trial.rng.one_in(16) ? "other" : "consumer";
         request.protocol = trial.one_of({"range", "roundrobin", "sticky"});
     }
-    const std::int16_t error = member_error(trial, route, claim);
+    const Code error = member_error(trial, route, claim);
     const ExchangePtr exchange = send_waiting(trial, route, request);
     if (error != NO_ERROR || group == nullptr) {
-        trial.model.outbox.syncs[exchange->id] = {{error != NO_ERROR ? error : UNKNOWN_MEMBER_ID}};
+        trial.model.outbox.syncs[exchange->id] = {error != NO_ERROR ? error : UNKNOWN_MEMBER_ID};
         return;
     }
     if (group->modern) {
@@ -195,13 +200,13 @@ void sync_group(Trial& trial, const Membership& claim) {
     trial.expect_synced();
 }
 
-void send_heartbeat(Trial& trial, const Membership& claim) {
-    const Route route = member_route(trial, Heartbeat::API, claim, 3);
-    std::int16_t error = member_error(trial, route, claim);
+void send_heartbeat(Trial& trial, const MemberClaim& claim) {
+    const Route route = member_route(trial, api::HEARTBEAT, claim, 3);
+    Code error = member_error(trial, route, claim);
     ModelGroup* group = trial.model.find_group(claim.group);
     if (error == NO_ERROR)
         error = group == nullptr ? UNKNOWN_MEMBER_ID : group->heartbeat(claim, trial.now());
-    trial.talk.check(route, Heartbeat{claim}, {error});
+    trial.talk.check(route, HeartbeatRequest{claim}, {error});
 }
 
 // A member does what its group waits for.
@@ -209,7 +214,8 @@ void cooperate(Trial& trial, const std::string& name) {
     if (!trial.model.groups.contains(name)) return;
     const ClassicGroup& group = trial.model.groups.at(name).classic;
     if (!group.invited().empty())
-        return join_group(trial, draw_join(trial, {name, -1, trial.any_of(group.invited()).first}));
+        return join_group(trial,
+                          draw_join(trial, {name, -1, {trial.any_of(group.invited()).first}}));
     Names idle;
     for (const auto& [id, member] : group.current().members) {
         if (member.waiting == 0) idle.insert(id);
@@ -223,50 +229,51 @@ void cooperate(Trial& trial, const std::string& name) {
 
 }  // namespace
 
-std::int16_t member_error(Trial& trial, Route route, const Membership& claim) {
+Code member_error(Trial& trial, Route route, const MemberClaim& claim) {
     if (claim.group.empty()) return INVALID_GROUP_ID;
     ClusterModel& model = trial.model;
     ModelGroup* group = model.find_group(claim.group);
     const bool has_name = model.may_name_group(route.token, Need::MOVE, claim.group);
     const Permissions& rights = model.rights_of(route.token);
-    const bool has_lost_name = !claim.member_id.empty() && !model.users.contains(route.token) &&
-                               !rights.consume.empty() &&
+    const bool has_lost_name = !claim.member.member_id.empty() &&
+                               !model.users.contains(route.token) && !rights.consume.empty() &&
                                (rights.groups.empty() || rights.groups.front() == "*");
     if (group == nullptr || route.broker != trial.leader || !(has_name || has_lost_name))
         return trial.group_error(route, Need::MOVE, claim.group);
-    group->classic.learn_token(claim.member_id, route.token);
-    if (group->modern) group->modern->learn_token(claim.member_id, route.token);
+    group->classic.learn_token(claim.member.member_id, route.token);
+    if (group->modern) group->modern->learn_token(claim.member.member_id, route.token);
     model.expel_intruders(claim.group, trial.now());
     if (!has_name || model.may_use_topics_of(route.token, Need::MOVE, claim.group))
         return trial.group_error(route, Need::MOVE, claim.group);
-    group->leave({claim.member_id}, trial.now());
+    group->leave({claim.member.member_id}, trial.now());
     group->settle_protocol(trial.now());
     return GROUP_AUTHORIZATION_FAILED;
 }
 
-Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since) {
-    Route route = trial.draw_route(api, claim.instance_id ? instance_id_since : 0);
+Route member_route(Trial& trial, const Api& api, const MemberClaim& claim, int instance_id_since) {
+    Route route = trial.draw_route(api, claim.member.instance_id ? instance_id_since : 0);
     const ModelGroup* group = trial.model.find_group(claim.group);
     if (group == nullptr || trial.rng.one_in(6)) return route;
     const ModernGroup::Member* modern = trial.model.find_modern_member(claim);
     if (modern != nullptr && trial.model.tokens.contains(modern->token))
         route.token = modern->token;
-    const auto member = group->classic.current().members.find(claim.member_id);
+    const auto member = group->classic.current().members.find(claim.member.member_id);
     if (member != group->classic.current().members.end() &&
         trial.model.tokens.contains(member->second.token))
         route.token = member->second.token;
     return route;
 }
 
-void rejoin_mixed_group(Trial& trial, Membership claim, JoinGroup request,
+void rejoin_mixed_group(Trial& trial, MemberClaim claim, JoinGroupRequest request,
                         const Topics<std::int32_t>& owned) {
-    request.member = claim;
+    request.group = claim.group;
+    request.member = claim.member;
     for (NamedBytes& protocol : request.protocols) {
         Subscription subscription = decode<Subscription>(protocol.bytes).value_or(Subscription());
         subscription.owned = owned;
         protocol.bytes = encode(subscription);
     }
-    join_group(trial, trial.direct(JoinGroup::API), request);
+    join_group(trial, trial.direct(api::JOIN_GROUP), request);
     clear_deadlines(trial);
     const ModernGroup::Member* member = trial.model.find_modern_member(claim);
     if (member == nullptr || trial.rng.one_in(4)) return;
@@ -276,36 +283,37 @@ void rejoin_mixed_group(Trial& trial, Membership claim, JoinGroup request,
     if (trial.rng.one_in(2)) send_heartbeat(trial, claim);
 }
 
-Membership draw_claim(Trial& trial) {
-    Membership claim{trial.any_of(TRIAL_GROUPS)};
+MemberClaim draw_claim(Trial& trial) {
+    MemberClaim claim{trial.any_of(TRIAL_GROUPS)};
     const ModelGroup* group = trial.model.find_group(claim.group);
     if (group != nullptr && !group->classic.current().members.empty())
         claim = claim_of(group->classic, trial.any_of(group->classic.current().members).first);
     if (group != nullptr && group->modern && !group->is_empty()) {
         const auto& [id, member] = trial.any_of(group->modern->members());
-        claim = {claim.group, member.epoch, id, member.instance_id};
+        claim = {claim.group, member.epoch, {id, member.instance_id}};
     }
     if (group != nullptr && !group->classic.invited().empty() && trial.rng.one_in(6))
-        claim.member_id = trial.any_of(group->classic.invited()).first;
+        claim.member.member_id = trial.any_of(group->classic.invited()).first;
     if (trial.rng.one_in(10) && !trial.known_members.empty())
-        claim.member_id = trial.any_of(trial.known_members).first;
+        claim.member.member_id = trial.any_of(trial.known_members).first;
     if (trial.rng.one_in(8))
         claim.generation = trial.one_of({-1, claim.generation - 1, claim.generation + 1});
     if (trial.rng.one_in(16))
-        claim.instance_id = trial.one_of<NullableString>({std::nullopt, "i1", "i2"});
+        claim.member.instance_id = trial.one_of<NullableString>({std::nullopt, "i1", "i2"});
     return claim;
 }
 
 void step_join(Trial& trial) {
-    Membership claim = draw_claim(trial);
+    MemberClaim claim = draw_claim(trial);
     const ModelGroup* group = trial.model.find_group(claim.group);
-    if (group != nullptr && group->classic.current().members.contains(claim.member_id) &&
+    if (group != nullptr && group->classic.current().members.contains(claim.member.member_id) &&
         trial.rng.one_in(3))
-        return join_unchanged(trial, group->classic, claim.member_id,
-                              claim.instance_id && trial.rng.one_in(2));
+        return join_unchanged(trial, group->classic, claim.member.member_id,
+                              claim.member.instance_id && trial.rng.one_in(2));
     if (!trial.rng.one_in(4))
-        claim = {claim.group, -1, "",
-                 trial.one_of<NullableString>({std::nullopt, std::nullopt, "i1", "i2"})};
+        claim = {claim.group,
+                 -1,
+                 {"", trial.one_of<NullableString>({std::nullopt, std::nullopt, "i1", "i2"})}};
     if (trial.rng.one_in(40)) claim.group.clear();
     join_group(trial, draw_join(trial, claim));
 }
@@ -338,31 +346,33 @@ void step_settle_classic_group(Trial& trial) {
 }
 
 void step_leave(Trial& trial) {
-    const Membership claim = draw_claim(trial);
-    LeaveGroup request{claim.group,
-                       {{trial.rng.one_in(4) ? "" : claim.member_id, claim.instance_id}}};
+    const MemberClaim claim = draw_claim(trial);
+    LeaveGroupRequest request{
+        claim.group,
+        {{trial.rng.one_in(4) ? "" : claim.member.member_id, claim.member.instance_id}}};
     while (trial.rng.one_in(2)) {
-        const Membership other = draw_claim(trial);
-        request.members.push_back({other.member_id, other.instance_id});
+        const MemberClaim other = draw_claim(trial);
+        request.members.push_back({other.member.member_id, other.member.instance_id});
     }
-    const Route route = trial.draw_route(LeaveGroup::API);
+    const Route route = trial.draw_route(api::LEAVE_GROUP);
     leave_group(trial, route, as_sent(request, route));
 }
 
-void leave_group(Trial& trial, Route route, const LeaveGroup& request) {
-    LeaveGroup::Response predicted{{trial.group_error(route, Need::MOVE, request.group)}};
+void leave_group(Trial& trial, Route route, const LeaveGroupRequest& request) {
+    LeaveGroupResponse predicted{trial.group_error(route, Need::MOVE, request.group)};
     const bool is_modern = trial.model.find_modern(request.group) != nullptr;
-    if (predicted.head.error == NO_ERROR) {
+    if (predicted.code == NO_ERROR) {
         ModelGroup* group = trial.model.find_group(request.group);
-        for (const LeaveGroup::Member& member : request.members)
+        for (const MemberName& member : request.members)
             predicted.members.push_back(
                 {member.member_id, member.instance_id,
                  group == nullptr ? UNKNOWN_MEMBER_ID : group->leave(member, trial.now())});
         if (group != nullptr) group->settle_protocol(trial.now());
-        if (route.version < 3) predicted.head.error = predicted.members.front().error;
+        if (route.version < 3) predicted.code = predicted.members.front().code;
     }
     trial.talk.check(route, request, predicted);
-    if (is_modern && std::ranges::count(predicted.members, NO_ERROR, &LeaveGroup::Left::error) > 0)
+    if (is_modern &&
+        std::ranges::count(predicted.members, NO_ERROR, &LeaveGroupResponse::Member::code) > 0)
         trial.expect_synced();
 }
 

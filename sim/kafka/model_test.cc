@@ -167,7 +167,7 @@ void run_trial(Trial& trial, Site& site, Focus focus) {
     check_api_versions(trial);
     create_missing_topics(trial);
     // The first commit creates the offsets topic, which takes longer than DEADLINE_MARGIN.
-    commit_offsets(trial, trial.direct(OffsetCommit::API), {{"h"}, {{"b", {{0, 0}}}}});
+    commit_offsets(trial, trial.direct(api::OFFSET_COMMIT), {{"h"}, {{"b", {{0, 0}}}}});
     if (focus == Focus::EXPIRY) {
         let_groups_expire(trial);
         return ask_about_idle_workers(trial);

@@ -1,5 +1,5 @@
 // The Kafka model test: random requests of every served API go to a new cluster, with random tokens and versions, while leaders
-// change. A model that shares no code with the broker predicts each response and deadline.
+// change. A model that shares no logic with the broker predicts each response and deadline.
 #pragma once
 
 #include "sim/drill/drills.h"

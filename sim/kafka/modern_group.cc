@@ -7,11 +7,11 @@ namespace mortar::sim::kafka_wire {
 
 namespace {
 
-Subscription first_subscription(const JoinGroup& request) {
+Subscription first_subscription(const JoinGroupRequest& request) {
     return decode<Subscription>(request.protocols.at(0).bytes).value_or(Subscription());
 }
 
-bool offers_protocol(const JoinGroup& request, const std::string& protocol) {
+bool offers_protocol(const JoinGroupRequest& request, const std::string& protocol) {
     return std::ranges::count(request.protocols, protocol, &NamedBytes::name) > 0;
 }
 
@@ -83,15 +83,14 @@ std::optional<ClassicGroup::Generation> ModernGroup::hand_back() const {
 
 // --- requests
 
-ConsumerGroupHeartbeat::Response ModernGroup::beat(const ConsumerGroupHeartbeat& request,
-                                                   const Interest& interest,
-                                                   const Arrival& arrival) {
-    if (const std::int16_t error = beat_error(request); error != NO_ERROR) return {error};
+ConsumerGroupHeartbeatResponse ModernGroup::beat(const ConsumerGroupHeartbeatRequest& request,
+                                                 const Interest& interest, const Arrival& arrival) {
+    if (const Code error = beat_error(request); error != NO_ERROR) return {{error}};
     const std::string id =
         request.member.member_id.empty() ? arrival.new_member_id : request.member.member_id;
-    const std::int32_t claimed = request.member.generation;
-    if (claimed == ConsumerGroupHeartbeat::LEAVES) leave({id});
-    if (claimed == ConsumerGroupHeartbeat::PAUSES) {
+    const std::int32_t claimed = request.member_epoch;
+    if (claimed == LEAVE_EPOCH) leave({id});
+    if (claimed == AWAY_EPOCH) {
         Member& member = members_.at(id);
         member.epoch = member.previous_epoch = claimed;
         member.revoked.clear();
@@ -99,12 +98,12 @@ ConsumerGroupHeartbeat::Response ModernGroup::beat(const ConsumerGroupHeartbeat&
         for (auto& [partition, epoch] : member.granted_in)
             epoch = 0;
     }
-    if (claimed < 0) return {NO_ERROR, id, claimed};
+    if (claimed < 0) return {{NO_ERROR}, id, claimed};
 
-    const bool joins = claimed == ConsumerGroupHeartbeat::JOINS;
+    const bool joins = claimed == JOIN_EPOCH;
     const NullableString vote =
         joins || request.assignor ? request.assignor : members_.at(id).assignor;
-    Member& member = seat(request.member, interest, vote, arrival);
+    Member& member = seat(claim_in(request), interest, vote, arrival);
     member.classic.reset();
     if (joins) member.admitted_as = arrival.token;
     if (joins || request.rack) member.rack = request.rack;
@@ -116,25 +115,26 @@ ConsumerGroupHeartbeat::Response ModernGroup::beat(const ConsumerGroupHeartbeat&
     advance(member, request.owned ? std::optional(existing(*request.owned)) : std::nullopt, claimed,
             arrival.at);
     const Duration interval = std::min(rules_.heartbeat_interval, rules_.session_timeout / 3);
-    ConsumerGroupHeartbeat::Response response{NO_ERROR, id, member.epoch,
-                                              static_cast<std::int32_t>(interval.to_ms())};
+    ConsumerGroupHeartbeatResponse response{
+        {NO_ERROR}, id, member.epoch, static_cast<std::int32_t>(interval.to_ms())};
     if (std::exchange(member.told, member.assigned) != member.assigned)
-        response.assignment = listed(member.assigned);
+        response.assignment = {listed(member.assigned)};
     return response;
 }
 
-std::int16_t ModernGroup::beat_error(const ConsumerGroupHeartbeat& request) const {
-    const auto& [group, claimed, id, instance_id] = request.member;
+Code ModernGroup::beat_error(const ConsumerGroupHeartbeatRequest& request) const {
+    const std::int32_t claimed = request.member_epoch;
+    const auto& [id, instance_id] = request.member;
     if (members_.contains(id) && members_.at(id).classic) return UNKNOWN_MEMBER_ID;
-    if (claimed == ConsumerGroupHeartbeat::JOINS) {
+    if (claimed == JOIN_EPOCH) {
         if (members_.contains(id))
             return members_.at(id).instance_id == instance_id ? NO_ERROR : FENCED_INSTANCE_ID;
         const auto holder = members_.find(holder_of(instance_id));
         if (holder != members_.end() && !holder->second.classic && holder->second.epoch >= 0)
             return UNRELEASED_INSTANCE_ID;
-        return has_room_for(request.member) ? NO_ERROR : GROUP_MAX_SIZE_REACHED;
+        return has_room_for(claim_in(request)) ? NO_ERROR : GROUP_MAX_SIZE_REACHED;
     }
-    if (const std::int16_t error = identify(id, instance_id); error != NO_ERROR || claimed < 0)
+    if (const Code error = identify(id, instance_id); error != NO_ERROR || claimed < 0)
         return error;
     const Member& member = members_.at(id);
     const bool is_retry = claimed == member.previous_epoch && request.owned &&
@@ -142,13 +142,13 @@ std::int16_t ModernGroup::beat_error(const ConsumerGroupHeartbeat& request) cons
     return claimed == member.epoch || is_retry ? NO_ERROR : FENCED_MEMBER_EPOCH;
 }
 
-JoinGroup::Response ModernGroup::join(const JoinGroup& request, const Arrival& arrival) {
-    if (const std::int16_t error = join_error(request); error != NO_ERROR) return {error};
+JoinGroupResponse ModernGroup::join(const JoinGroupRequest& request, const Arrival& arrival) {
+    if (const Code error = join_error(request); error != NO_ERROR) return {error};
     const bool needs_id = request.member.member_id.empty();
     const std::string id = needs_id ? arrival.new_member_id : request.member.member_id;
     if (needs_id && !request.member.instance_id && arrival.version >= 4)
-        return {.error = MEMBER_ID_REQUIRED, .member_id = id};
-    Member& member = seat(request.member, {topics_in(request)}, std::nullopt, arrival);
+        return {.code = MEMBER_ID_REQUIRED, .member_id = id};
+    Member& member = seat(claim_in(request), {topics_in(request)}, std::nullopt, arrival);
     member.classic = request;
     member.admitted_as = arrival.token;
     member.rack.reset();
@@ -156,10 +156,10 @@ JoinGroup::Response ModernGroup::join(const JoinGroup& request, const Arrival& a
     advance(member, needs_id ? Partitions() : existing(first_subscription(request).owned), 0,
             arrival.at);
     member.overdue_at = arrival.at + member.rebalance_timeout;
-    return {NO_ERROR, member.epoch, request.protocols.front().name, "", id, {}, "consumer"};
+    return {NO_ERROR, id, member.epoch, request.protocols.front().name, "", {}, "consumer"};
 }
 
-std::int16_t ModernGroup::join_error(const JoinGroup& request) const {
+Code ModernGroup::join_error(const JoinGroupRequest& request) const {
     std::vector<NamedBytes> shared = request.protocols;
     for (const auto& each : members_) {
         if (const auto& classic = each.second.classic)
@@ -171,32 +171,33 @@ std::int16_t ModernGroup::join_error(const JoinGroup& request) const {
     const std::string& id = request.member.member_id;
     if (members_.contains(id) && !members_.at(id).classic) return UNKNOWN_MEMBER_ID;
     if (!id.empty() && request.member.instance_id) return identify(id, request.member.instance_id);
-    return has_room_for(request.member) ? NO_ERROR : GROUP_MAX_SIZE_REACHED;
+    return has_room_for(claim_in(request)) ? NO_ERROR : GROUP_MAX_SIZE_REACHED;
 }
 
-SyncGroup::Response ModernGroup::sync(const SyncGroup& request, MonoTime now,
-                                      const MaySee& may_see) {
-    if (const std::int16_t error = classic_error(request.member); error != NO_ERROR)
-        return {{error}};
-    Member& member = members_.at(request.member.member_id);
-    const JoinGroup joined = member.classic.value_or(JoinGroup());
+SyncGroupResponse ModernGroup::sync(const SyncGroupRequest& request, MonoTime now,
+                                    const MaySee& may_see) {
+    if (const Code error = classic_error(request.claim); error != NO_ERROR) return {error};
+    Member& member = members_.at(request.claim.member.member_id);
+    const JoinGroupRequest joined = member.classic.value_or(JoinGroupRequest());
     const std::string protocol = request.protocol.value_or(joined.protocols.at(0).name);
     if (request.protocol_type.value_or("consumer") != "consumer" ||
         !offers_protocol(joined, protocol))
-        return {{INCONSISTENT_GROUP_PROTOCOL}};
-    if (member.epoch < target_epoch_ && member.revoked.empty()) return {{REBALANCE_IN_PROGRESS}};
+        return {INCONSISTENT_GROUP_PROTOCOL};
+    if (member.epoch < target_epoch_ && member.revoked.empty()) return {REBALANCE_IN_PROGRESS};
     member.heard_at = now;
     member.overdue_at = NEVER;
     Partitions shown = member.assigned;
     std::erase_if(shown, [&](const TopicPartition& partition) {
         return !may_see(member.admitted_as.value_or(0), partition.first);
     });
-    return {{}, classic_assignment(joined, shown), "consumer", protocol};
+    return {.assignment = classic_assignment(joined, shown),
+            .protocol_type = "consumer",
+            .protocol = protocol};
 }
 
-std::int16_t ModernGroup::heartbeat(const Membership& claim, MonoTime now) {
-    if (const std::int16_t error = classic_error(claim); error != NO_ERROR) return error;
-    Member& member = members_.at(claim.member_id);
+Code ModernGroup::heartbeat(const MemberClaim& claim, MonoTime now) {
+    if (const Code error = classic_error(claim); error != NO_ERROR) return error;
+    Member& member = members_.at(claim.member.member_id);
     member.heard_at = now;
     const auto free_count =
         std::ranges::count_if(member.target, std::bind_front(&ModernGroup::is_free, this));
@@ -207,28 +208,29 @@ std::int16_t ModernGroup::heartbeat(const Membership& claim, MonoTime now) {
     return REBALANCE_IN_PROGRESS;
 }
 
-std::int16_t ModernGroup::classic_error(const Membership& claim) const {
-    if (const std::int16_t error = identify(claim.member_id, claim.instance_id); error != NO_ERROR)
+Code ModernGroup::classic_error(const MemberClaim& claim) const {
+    if (const Code error = identify(claim.member.member_id, claim.member.instance_id);
+        error != NO_ERROR)
         return error;
-    const Member& member = members_.at(claim.member_id);
+    const Member& member = members_.at(claim.member.member_id);
     if (!member.classic) return UNKNOWN_MEMBER_ID;
     return member.epoch == claim.generation ? NO_ERROR : ILLEGAL_GENERATION;
 }
 
-std::int16_t ModernGroup::leave(const LeaveGroup::Member& name) {
+Code ModernGroup::leave(const MemberName& name) {
     const std::string id = name.member_id.empty() ? holder_of(name.instance_id) : name.member_id;
-    if (const std::int16_t error = identify(id, name.instance_id); error != NO_ERROR) return error;
+    if (const Code error = identify(id, name.instance_id); error != NO_ERROR) return error;
     members_.erase(id);
     ++epoch_;
     if (members_.empty()) target_epoch_ = epoch_;
     return NO_ERROR;
 }
 
-std::int16_t ModernGroup::commit_error(const Membership& claim, int version,
-                                       const Partitions& partitions) const {
-    if (!members_.contains(claim.member_id))
+Code ModernGroup::commit_error(const MemberClaim& claim, int version,
+                               const Partitions& partitions) const {
+    if (!members_.contains(claim.member.member_id))
         return members_.empty() && claim.generation < 0 ? NO_ERROR : UNKNOWN_MEMBER_ID;
-    const Member& member = members_.at(claim.member_id);
+    const Member& member = members_.at(claim.member.member_id);
     if (!member.classic && version < 9) return UNSUPPORTED_VERSION;
     std::int32_t oldest = 0;
     for (const TopicPartition& each : partitions)
@@ -238,24 +240,27 @@ std::int16_t ModernGroup::commit_error(const Membership& claim, int version,
     return member.classic ? ILLEGAL_GENERATION : STALE_MEMBER_EPOCH;
 }
 
-std::int16_t ModernGroup::fetch_error(const OffsetFetch::Asked& asked) const {
+Code ModernGroup::fetch_error(const OffsetFetchRequest::Group& asked) const {
     const std::string id = asked.member_id.value_or("");
-    if (!members_.contains(id)) return id.empty() && asked.epoch < 0 ? NO_ERROR : UNKNOWN_MEMBER_ID;
-    if (members_.at(id).epoch == asked.epoch) return NO_ERROR;
+    if (!members_.contains(id))
+        return id.empty() && asked.member_epoch < 0 ? NO_ERROR : UNKNOWN_MEMBER_ID;
+    if (members_.at(id).epoch == asked.member_epoch) return NO_ERROR;
     return members_.at(id).classic ? ILLEGAL_GENERATION : STALE_MEMBER_EPOCH;
 }
 
 // --- assignment
 
-ModernGroup::Member& ModernGroup::seat(const Membership& claim, const Interest& interest,
+ModernGroup::Member& ModernGroup::seat(const MemberClaim& claim, const Interest& interest,
                                        const NullableString& vote, const Arrival& arrival) {
-    const std::string id = claim.member_id.empty() ? arrival.new_member_id : claim.member_id;
+    const std::string id =
+        claim.member.member_id.empty() ? arrival.new_member_id : claim.member.member_id;
     const std::string assignor_before = assignor();
-    if (const std::string holder = holder_of(claim.instance_id); !holder.empty() && holder != id)
+    if (const std::string holder = holder_of(claim.member.instance_id);
+        !holder.empty() && holder != id)
         members_[id] = members_.extract(holder).mapped();
     const bool is_new = !members_.contains(id);
     Member& member = members_[id];
-    if (is_new) member.instance_id = claim.instance_id;
+    if (is_new) member.instance_id = claim.member.instance_id;
     member.assignor = vote;
     member.token = arrival.token;
     member.heard_at = arrival.at;
@@ -397,25 +402,22 @@ std::string ModernGroup::state() const {
     return "Stable";
 }
 
-ConsumerGroupDescribe::Group ModernGroup::describe(const std::string& name) const {
-    const auto described = [this](const Partitions& partitions) {
-        std::vector<ConsumerGroupDescribe::Topic> topics;
-        for (const auto& [topic, indexes] : listed(partitions))
-            topics.push_back({topic, topic, indexes});
-        return topics;
-    };
-    ConsumerGroupDescribe::Group group{NO_ERROR, name, state(), epoch_, target_epoch_, assignor()};
+ConsumerGroupDescribeResponse::Group ModernGroup::describe(const std::string& name) const {
+    using enum ConsumerGroupDescribeResponse::MemberType;
+    ConsumerGroupDescribeResponse::Group group{name,   {NO_ERROR},    state(),
+                                               epoch_, target_epoch_, assignor()};
     for (const auto& [id, member] : members_)
         group.members.push_back({id,
                                  member.instance_id,
                                  member.rack,
                                  member.epoch,
                                  CLIENT_ID,
+                                 {},
                                  {member.interest.names.begin(), member.interest.names.end()},
                                  member.interest.pattern,
-                                 described(member.owned()),
-                                 described(member.target),
-                                 !member.classic});
+                                 {listed(member.owned())},
+                                 {listed(member.target)},
+                                 member.classic ? CLASSIC : CONSUMER});
     return group;
 }
 
@@ -429,7 +431,7 @@ Topics<std::int32_t> ModernGroup::listed(const Partitions& partitions) const {
 
 Partitions ModernGroup::existing(const Topics<std::int32_t>& topics) const {
     Partitions partitions;
-    for (const auto& [name, indexes] : topics) {
+    for (const auto& [name, indexes, topic_id] : topics) {
         for (const std::int32_t index : indexes) {
             if (index >= 0 && index < partition_count_(name)) partitions.emplace(name, index);
         }
@@ -437,7 +439,7 @@ Partitions ModernGroup::existing(const Topics<std::int32_t>& topics) const {
     return partitions;
 }
 
-ByteVector ModernGroup::classic_assignment(const JoinGroup& joined,
+ByteVector ModernGroup::classic_assignment(const JoinGroupRequest& joined,
                                            const Partitions& partitions) const {
     ByteVector bytes =
         encode(Assignment{listed(partitions), {}, first_subscription(joined).version});
@@ -452,16 +454,15 @@ std::string ModernGroup::holder_of(const NullableString& instance_id) const {
     return {};
 }
 
-std::int16_t ModernGroup::identify(const std::string& member_id,
-                                   const NullableString& instance_id) const {
+Code ModernGroup::identify(const std::string& member_id, const NullableString& instance_id) const {
     const std::string holder = instance_id ? holder_of(instance_id) : member_id;
     if (!members_.contains(holder)) return UNKNOWN_MEMBER_ID;
     return holder == member_id ? NO_ERROR : FENCED_INSTANCE_ID;
 }
 
-bool ModernGroup::has_room_for(const Membership& claim) const {
-    return members_.size() < rules_.member_count_max || members_.contains(claim.member_id) ||
-           !holder_of(claim.instance_id).empty();
+bool ModernGroup::has_room_for(const MemberClaim& claim) const {
+    return members_.size() < rules_.member_count_max || members_.contains(claim.member.member_id) ||
+           !holder_of(claim.member.instance_id).empty();
 }
 
 bool ModernGroup::is_free(const TopicPartition& partition) const {

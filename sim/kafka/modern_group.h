@@ -1,8 +1,8 @@
 // ModernGroup predicts what the coordinator of a group with group.protocol=consumer responds, and when it removes members.
-// It uses nothing of core/kafka. No request waits for another, and every change outlasts the leader.
+// It shares no logic with core/kafka. No request waits for another, and every change outlasts the leader.
 #pragma once
 
-#include "sim/base/kafka_consumer_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/kafka/classic_group.h"
 #include "sim/kafka/target_rules.h"
 
@@ -21,7 +21,7 @@ class ModernGroup {
         bool operator==(const Interest&) const = default;
     };
     struct Member {
-        std::optional<JoinGroup> classic;  // its last request, if it uses that protocol
+        std::optional<JoinGroupRequest> classic;  // its last request, if it uses that protocol
         NullableString instance_id;
         NullableString rack;
         NullableString assignor;
@@ -51,17 +51,16 @@ class ModernGroup {
     bool take_over(const ClassicGroup::Generation& classic, MonoTime now);
     std::optional<ClassicGroup::Generation> hand_back() const;
 
-    ConsumerGroupHeartbeat::Response beat(const ConsumerGroupHeartbeat& request,
-                                          const Interest& interest, const Arrival& arrival);
-    JoinGroup::Response join(const JoinGroup& request, const Arrival& arrival);
+    ConsumerGroupHeartbeatResponse beat(const ConsumerGroupHeartbeatRequest& request,
+                                        const Interest& interest, const Arrival& arrival);
+    JoinGroupResponse join(const JoinGroupRequest& request, const Arrival& arrival);
     using MaySee = std::function<bool(std::size_t token, const std::string& topic)>;
-    SyncGroup::Response sync(const SyncGroup& request, MonoTime now, const MaySee& may_see);
-    std::int16_t heartbeat(const Membership& claim, MonoTime now);
-    std::int16_t leave(const LeaveGroup::Member& name);
+    SyncGroupResponse sync(const SyncGroupRequest& request, MonoTime now, const MaySee& may_see);
+    Code heartbeat(const MemberClaim& claim, MonoTime now);
+    Code leave(const MemberName& name);
     void learn_token(const std::string& member_id, std::size_t token);
-    std::int16_t commit_error(const Membership& claim, int version,
-                              const Partitions& partitions) const;
-    std::int16_t fetch_error(const OffsetFetch::Asked& asked) const;
+    Code commit_error(const MemberClaim& claim, int version, const Partitions& partitions) const;
+    Code fetch_error(const OffsetFetchRequest::Group& asked) const;
 
     MonoTime next_deadline() const;
     void reach_deadline();
@@ -74,24 +73,25 @@ class ModernGroup {
     const std::map<std::string, Member>& members() const { return members_; }
     Names subscriptions() const;
     std::string state() const;
-    ConsumerGroupDescribe::Group describe(const std::string& name) const;
+    ConsumerGroupDescribeResponse::Group describe(const std::string& name) const;
     // Without those of deleted topics.
     Topics<std::int32_t> listed(const Partitions& partitions) const;
 
   private:
     std::string holder_of(const NullableString& instance_id) const;
-    std::int16_t identify(const std::string& member_id, const NullableString& instance_id) const;
-    std::int16_t beat_error(const ConsumerGroupHeartbeat& request) const;
-    std::int16_t join_error(const JoinGroup& request) const;
-    std::int16_t classic_error(const Membership& claim) const;
-    bool has_room_for(const Membership& claim) const;
+    Code identify(const std::string& member_id, const NullableString& instance_id) const;
+    Code beat_error(const ConsumerGroupHeartbeatRequest& request) const;
+    Code join_error(const JoinGroupRequest& request) const;
+    Code classic_error(const MemberClaim& claim) const;
+    bool has_room_for(const MemberClaim& claim) const;
     Partitions existing(const Topics<std::int32_t>& topics) const;
-    ByteVector classic_assignment(const JoinGroup& joined, const Partitions& partitions) const;
+    ByteVector classic_assignment(const JoinGroupRequest& joined,
+                                  const Partitions& partitions) const;
     bool is_free(const TopicPartition& partition) const;
     MonoTime deadline_of(const Member& member) const;
     std::string assignor() const;
 
-    Member& seat(const Membership& claim, const Interest& interest, const NullableString& vote,
+    Member& seat(const MemberClaim& claim, const Interest& interest, const NullableString& vote,
                  const Arrival& arrival);
     void update_targets(bool has_changed);
     void advance(Member& member, const std::optional<Partitions>& reported,

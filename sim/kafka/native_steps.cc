@@ -46,7 +46,7 @@ std::optional<ErrorCode> directory_error(const ClusterModel& model, std::size_t 
     return ErrorCode::GROUP_EXISTS_MISMATCH;
 }
 
-void expect_modern_report(Trial& trial, const ConsumerGroupDescribe::Group& group,
+void expect_modern_report(Trial& trial, const ConsumerGroupDescribeResponse::Group& group,
                           const std::string& json) {
     const auto count_of = [&json](const std::string& text) {
         std::size_t count = 0;
@@ -56,11 +56,11 @@ void expect_modern_report(Trial& trial, const ConsumerGroupDescribe::Group& grou
     };
     const bool is_rebalancing = group.state != "Stable" && group.state != "Empty";
     std::map<std::string, std::size_t> expected = {
-        {fmt::format(R"("generation":{},)", group.epoch), 1},
+        {fmt::format(R"("generation":{},)", group.group_epoch), 1},
         {fmt::format(R"("protocol":"{}")", group.assignor), 1},
         {R"("rebalancing")", is_rebalancing ? 1 : 0}};
     for (std::size_t index = 0; index < group.members.size(); ++index) {
-        for (const auto& topic : group.members[index].owned)
+        for (const auto& topic : group.members[index].assignment.topics)
             expected[fmt::format(R"("member":{}}})", index + 1)] += topic.partitions.size();
     }
     for (const auto& [text, count] : expected)
@@ -82,7 +82,7 @@ void move_group(Trial& trial, std::size_t token, const std::string& name) {
             trial, token,
             {wire::GroupAction::SEEK, GroupKind::KAFKA, name, topic->topic_id, {position}},
             directory_error(trial.model, token, Need::MOVE, name)))
-        group->offsets[partition] = {partition.second, offset};
+        group->offsets[partition] = {.index = partition.second, .offset = offset};
 }
 
 void remove_group(Trial& trial, std::size_t token, const std::string& name) {
@@ -148,12 +148,16 @@ void share_a_topic_with_native_clients(Trial& trial) {
         return native.seek("shared", "native", Sequence(3));
     };
     if (!trial.talk.require(prepare())) return;
-    trial.talk.check(trial.direct(DeleteRecords::API), DeleteRecords{{{"shared", {{0, 3}}}}},
-                     {{{"shared", {{0, POLICY_VIOLATION, 2}}}}});
+    trial.talk.check(trial.direct(api::DELETE_RECORDS),
+                     DeleteRecordsRequest{{{"shared", {{0, 3}}}}},
+                     {{{"shared", {{.code = POLICY_VIOLATION, .offset = 2, .index = 0}}}}});
     trial.talk.require(
         native.set_policy("shared", {.max_age_ms = 3'600'000, .when_settled = true}));
-    trial.talk.check(trial.direct(AlterConfigs::API),
-                     AlterConfigs{{{"shared", {{"retention.bytes", "0"}}}}}, {{{"shared"}}});
+    trial.talk.check(
+        trial.direct(api::ALTER_CONFIGS),
+        AlterConfigsRequest{
+            {{.name = "shared", .changes = {{.name = "retention.bytes", .value = "0"}}}}},
+        {{{.name = "shared"}}});
     trial.talk.expect(trial.native_topic("shared")->retention.policy ==
                           RetentionPolicy{.max_bytes = 1, .when_settled = true},
                       "AlterConfigs replaces the limits of a native policy, and keeps the rest");

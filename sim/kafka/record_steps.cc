@@ -60,15 +60,15 @@ bool has_append_time(const ModelTopic& topic) {
 }
 
 // faults: the records that the response names.
-std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batch,
-                         std::int64_t now_unix_ms, std::vector<Produce::RecordError>& faults) {
+Code batch_error(const ModelTopic& topic, Route route, const Batch& batch, std::int64_t now_unix_ms,
+                 std::vector<ProduceResponse::RecordError>& faults) {
     const auto exceeds = [&topic](std::int64_t value, const std::string& key) {
         return topic.settings.contains(key) && value > std::stoll(topic.settings.at(key));
     };
     if (batch.codec == Codec::ZSTD && route.version < PRODUCE_VERSION_OF_ZSTD)
         return UNSUPPORTED_COMPRESSION_TYPE;
     if (exceeds(std::ssize(encode_batch(batch)), "max.message.bytes")) return MESSAGE_TOO_LARGE;
-    std::int16_t error = NO_ERROR;
+    Code error = NO_ERROR;
     for (std::size_t index = 0; index < batch.records.size(); ++index) {
         const Record& record = batch.records[index];
         const std::int64_t ahead_ms = record.timestamp_unix_ms - now_unix_ms;
@@ -81,50 +81,50 @@ std::int16_t batch_error(const ModelTopic& topic, Route route, const Batch& batc
         } else {
             continue;
         }
-        if (route.version >= Produce::RECORD_ERRORS_SINCE)
+        if (route.version >= RECORD_ERRORS_SINCE)
             faults.push_back({static_cast<std::int32_t>(index)});
     }
     return error;
 }
 
-std::int64_t append_time_in(const Produce::Response& response, const TopicPartition& partition) {
-    for (const auto& [name, results] : response.topics) {
-        for (const Produce::Stored& stored : results) {
-            if (partition == TopicPartition(name, stored.index)) return stored.append_time;
+std::int64_t append_time_in(const ProduceResponse& response, const TopicPartition& partition) {
+    for (const auto& [name, results, topic_id] : response.topics) {
+        for (const ProduceResponse::Partition& stored : results) {
+            if (partition == TopicPartition(name, stored.index)) return stored.appended_unix_ms;
         }
     }
     return -1;
 }
 
-ListOffsets::Listed predict_position(const ModelPartition& log, const ListOffsets::Partition& asked,
-                                     std::int32_t leader_epoch) {
+Position predict_position(const ModelPartition& log, const PartitionAt& asked,
+                          std::int32_t leader_epoch) {
     const auto epoch_at = [&](std::int64_t offset) {
         return offset == log.end() ? leader_epoch
                                    : log.leader_epochs[static_cast<std::size_t>(offset)];
     };
-    if (asked.time == LATEST_TIME) return {asked.index, NO_ERROR, -1, log.end(), leader_epoch};
-    if (asked.time == EARLIEST_TIME || asked.time == EARLIEST_LOCAL_TIME)
-        return {asked.index, NO_ERROR, -1, log.start, epoch_at(log.start)};
+    if (asked.position == LATEST_TIME) return {NO_ERROR, log.end(), -1, leader_epoch, asked.index};
+    if (asked.position == EARLIEST_TIME || asked.position == EARLIEST_LOCAL_TIME)
+        return {NO_ERROR, log.start, -1, epoch_at(log.start), asked.index};
     const auto kept = std::span(log.records).subspan(static_cast<std::size_t>(log.start));
-    const auto found = asked.time == MAX_TIMESTAMP_TIME
+    const auto found = asked.position == MAX_TIMESTAMP_TIME
                            ? std::ranges::max_element(kept, {}, &Record::timestamp_unix_ms)
                            : std::ranges::find_if(kept, [&](const Record& each) {
-                                 return each.timestamp_unix_ms >= asked.time;
+                                 return each.timestamp_unix_ms >= asked.position;
                              });
-    if (found == kept.end()) return {asked.index};
-    return {asked.index, NO_ERROR, found->timestamp_unix_ms, found->offset,
-            epoch_at(found->offset)};
+    if (found == kept.end()) return {.index = asked.index};
+    return {NO_ERROR, found->offset, found->timestamp_unix_ms, epoch_at(found->offset),
+            asked.index};
 }
 
-void list_offsets(Trial& trial, Route route, const ListOffsets& request) {
-    ListOffsets::Response predicted;
-    for (const auto& [name, partitions] : request.topics) {
-        for (const ListOffsets::Partition& asked : partitions) {
-            const std::int16_t error = leader_error(trial, ListOffsets::API, route, Need::SEE,
-                                                    {name, asked.index}, asked.leader_epoch);
+void list_offsets(Trial& trial, Route route, const ListOffsetsRequest& request) {
+    ListOffsetsResponse predicted;
+    for (const auto& [name, partitions, topic_id] : request.topics) {
+        for (const PartitionAt& asked : partitions) {
+            const Code error = leader_error(trial, api::LIST_OFFSETS, route, Need::SEE,
+                                            {name, asked.index}, asked.leader_epoch);
             add_partition(predicted.topics, name,
                           error != NO_ERROR
-                              ? ListOffsets::Listed{asked.index, error}
+                              ? Position{.code = error, .index = asked.index}
                               : predict_position(trial.model.partition({name, asked.index}), asked,
                                                  trial.model.leader_epoch));
         }
@@ -132,18 +132,20 @@ void list_offsets(Trial& trial, Route route, const ListOffsets& request) {
     trial.talk.check(route, request, predicted);
 }
 
-OffsetForLeaderEpoch::End predict_epoch_end(const ModelTopic& topic,
-                                            const OffsetForLeaderEpoch::Partition& asked,
-                                            std::int32_t leader_epoch) {
-    if (asked.asked_epoch < 0 || asked.asked_epoch > leader_epoch) return {asked.index};
+Position predict_epoch_end(const ModelTopic& topic,
+                           const OffsetForLeaderEpochRequest::Partition& asked,
+                           std::int32_t leader_epoch) {
+    if (asked.wanted_epoch < 0 || asked.wanted_epoch > leader_epoch) return {.index = asked.index};
     const ModelPartition& log = topic.partitions.at(static_cast<std::size_t>(asked.index));
     // Epoch 0 stands for the topic's first one.
-    const std::int32_t meant = asked.asked_epoch == 0 ? topic.created_epoch : asked.asked_epoch;
+    const std::int32_t meant = asked.wanted_epoch == 0 ? topic.created_epoch : asked.wanted_epoch;
     const auto kept = log.leader_epochs.begin() + log.start;
     const auto later = std::upper_bound(kept, log.leader_epochs.end(), meant);
-    const bool is_as_asked = later == kept || asked.asked_epoch == 0 || meant == leader_epoch;
-    return {asked.index, NO_ERROR, is_as_asked ? asked.asked_epoch : *std::prev(later),
-            later - log.leader_epochs.begin()};
+    const bool is_as_asked = later == kept || asked.wanted_epoch == 0 || meant == leader_epoch;
+    return {.code = NO_ERROR,
+            .offset = later - log.leader_epochs.begin(),
+            .leader_epoch = is_as_asked ? asked.wanted_epoch : *std::prev(later),
+            .index = asked.index};
 }
 
 }  // namespace
@@ -157,23 +159,23 @@ std::int32_t draw_leader_epoch(Trial& trial) {
     return trial.rng.one_in(2) ? -1 : trial.model.leader_epoch + trial.one_of({0, 0, 0, 0, -1, 1});
 }
 
-std::int16_t leader_error(const Trial& trial, const Api& api, Route route, Need need,
-                          const TopicPartition& partition, std::int32_t leader_epoch) {
+Code leader_error(const Trial& trial, const Api& api, Route route, Need need,
+                  const TopicPartition& partition, std::int32_t leader_epoch) {
     if (route.broker != trial.leader) return NOT_LEADER_OR_FOLLOWER;
-    const std::int16_t error = trial.model.partition_error(route.token, need, partition,
-                                                           route.version >= api.topic_ids_since);
+    const Code error = trial.model.partition_error(route.token, need, partition,
+                                                   route.version >= api.topic_ids_since);
     if (error != NO_ERROR || leader_epoch < 0 || leader_epoch == trial.model.leader_epoch)
         return error;
     return leader_epoch < trial.model.leader_epoch ? FENCED_LEADER_EPOCH : UNKNOWN_LEADER_EPOCH;
 }
 
 void step_produce(Trial& trial) {
-    const Route route = trial.draw_route(Produce::API);
+    const Route route = trial.draw_route(api::PRODUCE);
     produce_to(trial, route, trial.draw_partitions());
 }
 
 void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& partitions) {
-    Produce request{trial.one_of<std::int16_t>({-1, 1}), 5'000};
+    ProduceRequest request{{}, trial.one_of<std::int16_t>({-1, 1}), 5'000};
     std::map<TopicPartition, Batch> batches;
     for (const auto& [name, index] : partitions)
         add_partition(request.topics, name,
@@ -181,21 +183,22 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
                                                draw_batch(trial, route, {name, index}))});
     const std::int64_t sent_unix_ms = leader_time(trial);
     const auto seen = trial.talk.call(route, request);
-    Produce::Response predicted;
+    ProduceResponse predicted;
     for (auto& [partition, batch] : batches) {
-        add_partition(
-            predicted.topics, partition.first,
-            {partition.second, leader_error(trial, Produce::API, route, Need::PUBLISH, partition)});
-        Produce::Stored& stored = predicted.topics.back().partitions.back();
-        if (stored.error != NO_ERROR) continue;
+        add_partition(predicted.topics, partition.first,
+                      {partition.second,
+                       {},
+                       {leader_error(trial, api::PRODUCE, route, Need::PUBLISH, partition)}});
+        ProduceResponse::Partition& stored = predicted.topics.back().partitions.back();
+        if (stored.status.code != NO_ERROR) continue;
         const ModelTopic& topic = trial.model.topics[partition.first];
-        stored.error = batch_error(topic, route, batch, sent_unix_ms, stored.faults);
-        if (stored.error != NO_ERROR) continue;
+        stored.status.code = batch_error(topic, route, batch, sent_unix_ms, stored.record_errors);
+        if (stored.status.code != NO_ERROR) continue;
         if (has_append_time(topic))
-            stored.append_time =
+            stored.appended_unix_ms =
                 std::clamp(append_time_in(seen, partition), sent_unix_ms, leader_time(trial));
         ModelPartition& log = trial.model.partition(partition);
-        stored.base_offset = log.end();
+        stored.offset = log.end();
         ModelBatch& kept = log.batches[log.end() + std::ssize(batch.records)] = {
             log.end(), stored_codec(topic, batch.codec)};
         if (batch.flaw == Flaw::NO_LATEST_TIME) batch.flaw = Flaw::NONE;
@@ -207,7 +210,7 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
         for (Record& record : batch.records) {
             record.offset = log.end();
             record.has_append_time = has_append_time(topic);
-            if (record.has_append_time) record.timestamp_unix_ms = stored.append_time;
+            if (record.has_append_time) record.timestamp_unix_ms = stored.appended_unix_ms;
             log.records.push_back(std::move(record));
             log.leader_epochs.push_back(trial.model.leader_epoch);
         }
@@ -218,8 +221,8 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
 }
 
 void step_list_offsets(Trial& trial) {
-    const Route route = trial.draw_route(ListOffsets::API);
-    ListOffsets request;
+    const Route route = trial.draw_route(api::LIST_OFFSETS);
+    ListOffsetsRequest request{.timeout_ms = LIST_TIMEOUT_MS};
     for (const TopicPartition& partition : trial.draw_partitions()) {
         std::int64_t time = trial.one_of<std::int64_t>(
             {LATEST_TIME, EARLIEST_TIME, route.version >= 7 ? MAX_TIMESTAMP_TIME : 0,
@@ -237,10 +240,10 @@ void step_list_offsets(Trial& trial) {
 
 void read_back_position(Trial& trial, const std::vector<TopicPartition>& partitions,
                         std::int64_t time) {
-    ListOffsets request;
+    ListOffsetsRequest request{.timeout_ms = LIST_TIMEOUT_MS};
     for (const auto& [name, index] : partitions)
         add_partition(request.topics, name, {index, time});
-    list_offsets(trial, trial.direct(ListOffsets::API), request);
+    list_offsets(trial, trial.direct(api::LIST_OFFSETS), request);
 }
 
 void read_back_positions(Trial& trial) {
@@ -249,18 +252,19 @@ void read_back_positions(Trial& trial) {
 }
 
 void step_find_epoch_ends(Trial& trial) {
-    using Request = OffsetForLeaderEpoch;
-    const Route route = trial.draw_route(Request::API);
+    using Request = OffsetForLeaderEpochRequest;
+    const Route route = trial.draw_route(api::OFFSET_FOR_LEADER_EPOCH);
     Request request;
-    Request::Response predicted;
+    OffsetForLeaderEpochResponse predicted;
     for (const TopicPartition& partition : trial.draw_partitions()) {
-        const Request::Partition asked{partition.second, draw_leader_epoch(trial),
-                                       trial.number(-1, trial.model.leader_epoch + 1)};
-        const std::int16_t error =
-            leader_error(trial, Request::API, route, Need::SEE, partition, asked.leader_epoch);
+        const OffsetForLeaderEpochRequest::Partition asked{
+            partition.second, draw_leader_epoch(trial),
+            trial.number(-1, trial.model.leader_epoch + 1)};
+        const Code error = leader_error(trial, api::OFFSET_FOR_LEADER_EPOCH, route, Need::SEE,
+                                        partition, asked.leader_epoch);
         add_partition(request.topics, partition.first, asked);
         add_partition(predicted.topics, partition.first,
-                      error != NO_ERROR ? Request::End{asked.index, error}
+                      error != NO_ERROR ? Position{.code = error, .index = asked.index}
                                         : predict_epoch_end(trial.model.topics.at(partition.first),
                                                             asked, trial.model.leader_epoch));
     }
@@ -268,21 +272,22 @@ void step_find_epoch_ends(Trial& trial) {
 }
 
 void step_delete_records(Trial& trial) {
-    const Route route = trial.draw_route(DeleteRecords::API);
-    DeleteRecords request;
-    DeleteRecords::Response predicted;
+    const Route route = trial.draw_route(api::DELETE_RECORDS);
+    DeleteRecordsRequest request;
+    DeleteRecordsResponse predicted;
     bool has_moved = false;
     for (const TopicPartition& partition : trial.draw_partitions()) {
-        DeleteRecords::Start start{partition.second, leader_error(trial, DeleteRecords::API, route,
-                                                                  Need::DELETE, partition)};
+        Position start{
+            .code = leader_error(trial, api::DELETE_RECORDS, route, Need::DELETE, partition),
+            .index = partition.second};
         std::int64_t offset = -1;  // the end
-        if (start.error == NO_ERROR && !trial.model.topics[partition.first].has_policy("delete"))
-            start.error = POLICY_VIOLATION;
-        if (start.error == NO_ERROR) {
+        if (start.code == NO_ERROR && !trial.model.topics[partition.first].has_policy("delete"))
+            start.code = POLICY_VIOLATION;
+        if (start.code == NO_ERROR) {
             ModelPartition& log = trial.model.partition(partition);
             offset = trial.number(-2, log.end() + 1);
             if (offset < -1 || offset > log.end()) {
-                start.error = OFFSET_OUT_OF_RANGE;
+                start.code = OFFSET_OUT_OF_RANGE;
             } else {
                 start.offset = offset == -1 ? log.end() : std::max(log.start, offset);
                 has_moved = std::exchange(log.start, start.offset) != start.offset || has_moved;

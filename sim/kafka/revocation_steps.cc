@@ -3,7 +3,7 @@
 
 #include "core/client/tokens.h"
 #include "sim/acceptance/test_client.h"
-#include "sim/base/kafka_cluster_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/kafka/steps.h"
 
 namespace mortar::sim::kafka_wire {
@@ -42,8 +42,9 @@ void cut_off_waiting_requests(Trial& trial) {
 
 template <class Request>
 void change_as_owner(Trial& trial, const Request& request) {
-    for (const auto& result : trial.talk.call(trial.direct(Request::API), request).results)
-        trial.talk.expect(result.head.error == NO_ERROR, "an administrator can change rights");
+    const auto [results] = trial.talk.call(trial.direct(API_OF<Request>), request);
+    for (const auto& result : results)
+        trial.talk.expect(result.status.ok(), "an administrator can change rights");
 }
 
 RevokedClient admit_token(Trial& trial, const std::string& name) {
@@ -62,24 +63,26 @@ RevokedClient admit_token(Trial& trial, const std::string& name) {
 
 RevokedClient admit_user(Trial& trial, const std::string& name, Revocation revocation) {
     const ScramSecret secret{{name, 1}, 4096, ByteVector(16), ByteVector(32)};
-    change_as_owner(trial, AlterUserScramCredentials{{}, {secret}});
-    const AclBinding binding{{acl::TOPIC, name + ".", acl::PREFIXED}, {"User:" + name}};
-    trial.talk.check(trial.direct(CreateAcls::API), CreateAcls{{binding}},
+    change_as_owner(trial, AlterUsers{{}, {secret}}.on_the_wire());
+    const AclBinding binding{{acl::TOPIC, name + ".", acl::PREFIXED},
+                             {"User:" + name, "*", acl::ALL, acl::ALLOW}};
+    trial.talk.check(trial.direct(api::CREATE_ACLS), CreateAclsRequest{{binding}},
                      {.results = {{NO_ERROR}}});
     trial.talk.set_login(REVOKED_USER_TOKEN, {secret});
     return {{REVOKED_USER_TOKEN}, [&trial, secret, binding, revocation] {
+                AclFilter filter = every_acl();
+                filter.principal = binding.entry.principal;
                 if (revocation == Revocation::ACL)
-                    return change_as_owner(trial,
-                                           DeleteAcls{{{.principal = binding.entry.principal}}});
+                    return change_as_owner(trial, DeleteAclsRequest{{filter}});
                 if (revocation == Revocation::USER)
-                    return change_as_owner(trial, AlterUserScramCredentials{{secret.name}});
+                    return change_as_owner(trial, AlterUsers{{secret.name}}.on_the_wire());
                 ScramSecret successor = secret;
                 successor.salted_password.front() = std::byte{1};
-                change_as_owner(trial, AlterUserScramCredentials{{}, {successor}});
+                change_as_owner(trial, AlterUsers{{}, {successor}}.on_the_wire());
             }};
 }
 
-std::size_t count_topics(BrokerNode& leader, const CreateTopics& request) {
+std::size_t count_topics(BrokerNode& leader, const CreateTopicsRequest& request) {
     const Catalog& catalog = leader.broker()->catalog();
     return static_cast<std::size_t>(std::ranges::count_if(
         request.topics,
@@ -101,8 +104,8 @@ void revoke_during_request(Trial& trial, const std::string& name) {
         is_on_follower ? trial.one_of({BEFORE, BEFORE_WHILE_PAUSED, DURING, DURING_ON_A_SLOW_LINK})
                        : DURING;
     client.route = {client.route.token, node.index(), 4, true};
-    trial.talk.call(client.route, Metadata{std::vector<Metadata::Asked>()});
-    CreateTopics request;
+    trial.talk.call(client.route, MetadataRequest{std::vector<MetadataRequest::Topic>(), false});
+    CreateTopicsRequest request{.timeout_ms = ADMIN_TIMEOUT_MS};
     for (std::size_t index = 0; index < CREATIONS_IN_A_REQUEST; ++index)
         request.topics.push_back({fmt::format("{}.{}", name, index), 1});
 
@@ -137,15 +140,15 @@ void follow_rights_change(Trial& trial) {
         model.reach_deadline();
     cut_off_waiting_requests(trial);
     const MonoTime asked_at = trial.now();
-    trial.talk.call(trial.direct(DescribeGroups::API),
-                    DescribeGroups{{TRIAL_GROUPS.begin(), TRIAL_GROUPS.end()}});
+    trial.talk.call(trial.direct(api::DESCRIBE_GROUPS),
+                    DescribeGroupsRequest{{TRIAL_GROUPS.begin(), TRIAL_GROUPS.end()}});
     for (const auto& [name, group] : model.groups)
         model.expel_intruders(name, asked_at);
 }
 
 void revoke_during_requests(Trial& trial) {
     if (trial.cluster.brokers().size() > 1) trial.cluster.wait(seconds(2));
-    change_as_owner(trial, DeleteAcls{{AclFilter()}});
+    change_as_owner(trial, DeleteAclsRequest{{every_acl()}});
     for (int number = 0; number < REVOCATION_COUNT && trial.goes_on(); ++number)
         revoke_during_request(trial, fmt::format("revoked{}", number));
 }

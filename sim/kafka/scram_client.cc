@@ -11,16 +11,26 @@ Error broken_scram_rule(const char* rule) {
 
 Result<std::string> exchange_sasl(Fiber& fiber, KafkaConnection& connection,
                                   const std::string& message) {
-    SaslAuthenticate request;
-    ByteWriter(request.credentials).bytes(as_byte_span(message));
+    SaslAuthenticateRequest request;
+    ByteWriter(request.message).bytes(as_byte_span(message));
     const auto response = MORTAR_TRY(connection.call(fiber, request));
-    if (response.error == NO_ERROR) return std::string(as_string_view(response.challenge));
-    if (response.error != SASL_AUTHENTICATION_FAILED)
+    if (response.status.code == NO_ERROR) return std::string(as_string_view(response.message));
+    if (response.status.code != SASL_AUTHENTICATION_FAILED)
         return broken_scram_rule("a login gets an unexpected error");
-    return make_error(ErrorCode::AUTH_FAILED, response.message.value_or(""));
+    return make_error(ErrorCode::AUTH_FAILED, response.status.message);
 }
 
 }  // namespace
+
+AlterUserScramCredentialsRequest AlterUsers::on_the_wire() const {
+    AlterUserScramCredentialsRequest request;
+    for (const auto& [user, mechanism] : deletions)
+        request.deletions.push_back({user, mechanism});
+    for (const auto& [name, iterations, salt, salted_password] : upsertions)
+        request.upsertions.push_back(
+            {name.user, name.mechanism, iterations, salt, salted_password});
+    return request;
+}
 
 Result<void> ScramClient::log_in(Fiber& fiber, const Clock& clock, KafkaConnection& connection,
                                  ScramLogin login) {
@@ -29,8 +39,8 @@ Result<void> ScramClient::log_in(Fiber& fiber, const Clock& clock, KafkaConnecti
     const auto sign = [function](ByteSpan key, std::string_view text) {
         return hmac_with(function, key, as_byte_span(text));
     };
-    const SaslHandshake handshake{is_256 ? "SCRAM-SHA-256" : "SCRAM-SHA-512"};
-    if (MORTAR_TRY(connection.call(fiber, handshake)).error != NO_ERROR)
+    const SaslHandshakeRequest handshake{is_256 ? "SCRAM-SHA-256" : "SCRAM-SHA-512"};
+    if (MORTAR_TRY(connection.call(fiber, handshake)).code != NO_ERROR)
         return broken_scram_rule("SCRAM is not offered");
 
     std::string first = "n=";

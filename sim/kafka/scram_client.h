@@ -4,10 +4,30 @@
 
 #include <set>
 
-#include "sim/base/kafka_security_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/workload/kafka_connection.h"
 
 namespace mortar::sim::kafka_wire {
+
+struct ScramName {
+    std::string user = {};
+    std::int8_t mechanism = 1;  // 1: SHA-256, 2: SHA-512
+    auto operator<=>(const ScramName&) const = default;
+};
+
+struct ScramSecret {
+    ScramName name = {};
+    std::int32_t iterations = 0;
+    ByteVector salt = {};
+    ByteVector salted_password = {};
+};
+
+struct AlterUsers {
+    std::vector<ScramName> deletions = {};
+    std::vector<ScramSecret> upsertions = {};
+
+    AlterUserScramCredentialsRequest on_the_wire() const;
+};
 
 struct ScramLogin {
     ScramSecret secret;

@@ -47,22 +47,22 @@ constexpr auto SETTING_CHOICES = std::to_array<SettingChoice>({
     {"no.such.setting", "1", false},
 });
 
-void describe_configs(Trial& trial, Route route, const DescribeConfigs& request) {
-    const std::int8_t own_source = route.version == 0 ? std::int8_t{0} : SET_FOR_TOPIC;
-    DescribeConfigs::Response predicted;
-    for (const DescribeConfigs::Resource& resource : request.resources) {
-        const std::int16_t error =
-            trial.model.topic_error(route.token, Need::SEE_SETTINGS, resource.name);
-        predicted.resources.push_back({{resource.name, error}});
+void describe_configs(Trial& trial, Route route, const DescribeConfigsRequest& request) {
+    const ConfigSource own_source = route.version == 0 ? ConfigSource{0} : ConfigSource::TOPIC;
+    DescribeConfigsResponse predicted;
+    for (const DescribeConfigsRequest::Resource& resource : request.resources) {
+        const Code error = trial.model.topic_error(route.token, Need::SEE_SETTINGS, resource.name);
+        predicted.resources.push_back({{.status = {error}, .name = resource.name}});
         if (error != NO_ERROR) continue;
         for (const auto& [name, value] : trial.model.topics[resource.name].settings) {
             if (!resource.keys || std::ranges::count(*resource.keys, name) > 0)
-                predicted.resources.back().settings.push_back({{name, value}, own_source});
+                predicted.resources.back().configs.push_back(
+                    {.name = name, .value = value, .source = own_source});
         }
     }
     auto seen = trial.talk.call(route, request);
-    for (DescribeConfigs::Described& described : seen.resources)
-        std::erase_if(described.settings,
+    for (DescribeConfigsResponse::Resource& described : seen.resources)
+        std::erase_if(described.configs,
                       [&](const auto& each) { return each.source != own_source; });
     trial.talk.compare(predicted, seen);
 }
@@ -84,27 +84,27 @@ void expect_policy(Trial& trial, const std::string& name, const ModelTopic& topi
 }
 
 // changes: one without a value is a deletion.
-std::int16_t predict_alteration(Trial& trial, Route route, const std::string& name,
-                                const std::vector<Setting>& changes) {
-    const std::int16_t error = trial.model.topic_error(route.token, Need::CONFIGURE, name);
+Code predict_alteration(Trial& trial, Route route, const std::string& name,
+                        const std::vector<ConfigChange>& changes) {
+    const Code error = trial.model.topic_error(route.token, Need::CONFIGURE, name);
     return error == NO_ERROR && !are_valid(changes) ? INVALID_CONFIG : error;
 }
 
 }  // namespace
 
-std::vector<Setting> draw_settings(Trial& trial) {
-    std::vector<Setting> settings;
+std::vector<ConfigChange> draw_settings(Trial& trial) {
+    std::vector<ConfigChange> settings;
     for (std::int32_t left = trial.number(0, 3); left > 0; --left) {
         const SettingChoice& choice =
             trial.rng.one_in(2) ? trial.any_of(ENFORCED_CHOICES) : trial.any_of(SETTING_CHOICES);
         if (!as_map(settings).contains(choice.name))
-            settings.push_back({choice.name, choice.value});
+            settings.push_back({.name = choice.name, .value = choice.value});
     }
     return settings;
 }
 
-bool are_valid(const std::vector<Setting>& settings) {
-    for (const Setting& setting : settings) {
+bool are_valid(const std::vector<ConfigChange>& settings) {
+    for (const ConfigChange& setting : settings) {
         for (const SettingChoice& choice : SETTING_CHOICES) {
             if (!choice.is_valid && setting.name == choice.name && setting.value == choice.value)
                 return false;
@@ -113,23 +113,23 @@ bool are_valid(const std::vector<Setting>& settings) {
     return true;
 }
 
-std::map<std::string, std::string> as_map(const std::vector<Setting>& settings) {
+std::map<std::string, std::string> as_map(const std::vector<ConfigChange>& settings) {
     std::map<std::string, std::string> values;
-    for (const auto& [name, value] : settings)
+    for (const auto& [name, operation, value] : settings)
         values[name] = value.value_or("");
     return values;
 }
 
 void step_alter_configs(Trial& trial) {
-    const Route route = trial.draw_route_to_any(AlterConfigs::API);
-    AlterConfigs request{.only_validates = trial.rng.one_in(5)};
-    AlterConfigs::Response predicted;
+    const Route route = trial.draw_route_to_any(api::ALTER_CONFIGS);
+    AlterConfigsRequest request{.validate_only = trial.rng.one_in(5)};
+    AlterConfigsResponse predicted;
     for (const std::string& name : trial.draw_topics()) {
-        const std::vector<Setting> settings = draw_settings(trial);
-        const std::int16_t error = predict_alteration(trial, route, name, settings);
-        request.resources.push_back({name, settings});
-        predicted.resources.push_back({name, error});
-        if (error == NO_ERROR && !request.only_validates)
+        const std::vector<ConfigChange> settings = draw_settings(trial);
+        const Code error = predict_alteration(trial, route, name, settings);
+        request.resources.push_back({.name = name, .changes = settings});
+        predicted.resources.push_back({.status = {error}, .name = name});
+        if (error == NO_ERROR && !request.validate_only)
             trial.model.topics[name].settings = as_map(settings);
     }
     trial.talk.check(route, request, predicted);
@@ -137,21 +137,23 @@ void step_alter_configs(Trial& trial) {
 }
 
 void step_alter_configs_incrementally(Trial& trial) {
-    using Request = IncrementalAlterConfigs;
-    const Route route = trial.draw_route_to_any(Request::API);
-    Request request{.only_validates = trial.rng.one_in(5)};
-    Request::Response predicted;
+    const Route route = trial.draw_route_to_any(api::INCREMENTAL_ALTER_CONFIGS);
+    IncrementalAlterConfigsRequest request;
+    request.validate_only = trial.rng.one_in(5);
+    IncrementalAlterConfigsResponse predicted;
     for (const std::string& name : trial.draw_topics()) {
-        std::vector<Setting> changes = draw_settings(trial);
-        request.resources.push_back({name});
-        for (auto& [key, value] : changes) {
+        std::vector<ConfigChange> changes = draw_settings(trial);
+        request.resources.push_back({.name = name});
+        for (auto& [key, operation, value] : changes) {
             if (trial.rng.one_in(3)) value.reset();
-            request.resources.back().settings.push_back(
-                {key, value, value ? Request::SET : Request::DELETE});
+            request.resources.back().changes.push_back(
+                {key, value ? ConfigChange::Operation::SET : ConfigChange::Operation::DELETE,
+                 value});
         }
-        predicted.resources.push_back({name, predict_alteration(trial, route, name, changes)});
-        if (predicted.resources.back().error != NO_ERROR || request.only_validates) continue;
-        for (const auto& [key, value] : changes) {
+        predicted.resources.push_back(
+            {.status = {predict_alteration(trial, route, name, changes)}, .name = name});
+        if (predicted.resources.back().status.code != NO_ERROR || request.validate_only) continue;
+        for (const auto& [key, operation, value] : changes) {
             trial.model.topics[name].settings.erase(key);
             if (value) trial.model.topics[name].settings[key] = *value;
         }
@@ -168,36 +170,37 @@ void step_alter_configs_at_once(Trial& trial) {
     for (const char* key : {"retention.ms", "retention.bytes"}) {
         const std::string value = trial.model.topics[name].settings[key] =
             std::to_string(trial.number(100'000'000, 200'000'000));
-        Route route = trial.draw_route_to_any(IncrementalAlterConfigs::API);
+        Route route = trial.draw_route_to_any(api::INCREMENTAL_ALTER_CONFIGS);
         route.token = 0;
-        exchanges.push_back(
-            trial.talk.send(route, IncrementalAlterConfigs{{{name, {{key, value}}}}}));
+        IncrementalAlterConfigsRequest request;
+        request.resources = {{.name = name, .changes = {{.name = key, .value = value}}}};
+        exchanges.push_back(trial.talk.send(route, request));
     }
     for (const ExchangePtr& exchange : exchanges) {
-        trial.talk.compare(AlterConfigs::Response{{{name}}},
-                           trial.talk.receive<IncrementalAlterConfigs>(*exchange));
+        trial.talk.compare(AlterConfigsResponse{{{.name = name}}},
+                           trial.talk.receive<IncrementalAlterConfigsRequest>(*exchange));
         trial.expect_synced();
     }
     read_back_settings(trial);
 }
 
 void step_describe_configs(Trial& trial) {
-    DescribeConfigs request;
+    DescribeConfigsRequest request;
     for (const std::string& name : trial.draw_topics()) {
-        request.resources.push_back({name});
+        request.resources.push_back({.name = name});
         if (trial.rng.one_in(3))
             request.resources.back().keys.emplace() = {"retention.ms",
                                                        trial.any_of(SETTING_CHOICES).name};
     }
-    describe_configs(trial, trial.draw_route_to_any(DescribeConfigs::API), request);
+    describe_configs(trial, trial.draw_route_to_any(api::DESCRIBE_CONFIGS), request);
 }
 
 // From any node, because each must show a change as soon as it is acknowledged.
 void read_back_settings(Trial& trial) {
-    DescribeConfigs request;
+    DescribeConfigsRequest request;
     for (const char* name : TRIAL_TOPICS)
-        request.resources.push_back({name});
-    Route route = trial.draw_route_to_any(DescribeConfigs::API);
+        request.resources.push_back({.name = name});
+    Route route = trial.draw_route_to_any(api::DESCRIBE_CONFIGS);
     route.token = 0;
     describe_configs(trial, route, request);
     for (const auto& [name, topic] : trial.model.topics)

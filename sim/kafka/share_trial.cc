@@ -1,7 +1,7 @@
 // One share group goes through its life: it is placed, joined, worked off, left and emptied. Every share API is sent, and each
 // response is predicted. Races and faults are left to the job queue of the workload.
 #include "sim/acceptance/test_client.h"
-#include "sim/base/kafka_share_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/kafka/steps.h"
 
 namespace mortar::sim::kafka_wire {
@@ -16,14 +16,15 @@ class ShareTrial {
         const std::int64_t start = trial_.number(0, 3);
         move_to(start, NO_ERROR);
         expect_start(start);
-        expect_heartbeat(ConsumerGroupHeartbeat::JOINS, NO_ERROR);
+        expect_heartbeat(JOIN_EPOCH, NO_ERROR);
         expect_members({MEMBER});
         move_to(0, NON_EMPTY_GROUP);
         delete_offsets(NON_EMPTY_GROUP);
         for (std::int64_t offset = start; offset < RECORD_COUNT && trial_.goes_on(); ++offset)
             work_off(offset);
-        acknowledge(0, ShareFetch::ACCEPT, session_epoch_ + 1, {INVALID_SHARE_SESSION_EPOCH});
-        expect_heartbeat(ConsumerGroupHeartbeat::LEAVES, NO_ERROR);
+        acknowledge(0, AcknowledgeType::ACCEPT, session_epoch_ + 1,
+                    {{INVALID_SHARE_SESSION_EPOCH}});
+        expect_heartbeat(LEAVE_EPOCH, NO_ERROR);
         expect_members({});
 
         expect_start(RECORD_COUNT);
@@ -49,52 +50,62 @@ class ShareTrial {
             return {};
         };
         if (!talk_.require(fill())) return false;
-        for (const auto& topic : talk_
-                                     .call(trial_.direct(Metadata::API),
-                                           Metadata{std::vector<Metadata::Asked>{{TOPIC}}})
-                                     .topics)
-            talk_.topic_ids().learn(topic.name, topic.id);
+        for (const auto& topic :
+             talk_
+                 .call(trial_.direct(api::METADATA),
+                       MetadataRequest{std::vector<MetadataRequest::Topic>{{TOPIC}}, false})
+                 .topics)
+            talk_.topic_ids().learn(topic.name.value_or(""), topic.id);
         return trial_.goes_on();
     }
 
-    void expect_heartbeat(std::int32_t epoch, std::int16_t error) {
-        const auto response =
-            talk_.call(route_for(ShareGroupHeartbeat::API),
-                       ShareGroupHeartbeat{GROUP, MEMBER, epoch, std::vector<std::string>{TOPIC}});
-        talk_.expect(response.error == error, "the error is " + std::to_string(error));
-        if (error != NO_ERROR || epoch != ConsumerGroupHeartbeat::JOINS) return;
-        talk_.compare(ShareGroupHeartbeat::Response{NO_ERROR, MEMBER, response.epoch, 5'000,
-                                                    Topics<std::int32_t>{{TOPIC, {0}}}},
+    void expect_heartbeat(std::int32_t epoch, Code error) {
+        const auto response = talk_.call(
+            route_for(api::SHARE_GROUP_HEARTBEAT),
+            ShareGroupHeartbeatRequest{GROUP, MEMBER, epoch, {}, std::vector<std::string>{TOPIC}});
+        talk_.expect(response.status.code == error,
+                     "the error is " + std::to_string(format_as(error)));
+        if (error != NO_ERROR || epoch != JOIN_EPOCH) return;
+        talk_.compare(ShareGroupHeartbeatResponse{{NO_ERROR},
+                                                  MEMBER,
+                                                  response.member_epoch,
+                                                  5'000,
+                                                  {{Topics<std::int32_t>{{TOPIC, {0}}}}}},
                       response);
     }
 
     void expect_members(const Names& members) {
-        ShareGroupDescribe::Group group{NO_ERROR, GROUP, members.empty() ? "Empty" : "Stable"};
+        ShareGroupDescribeResponse::Group group{
+            GROUP, {NO_ERROR}, members.empty() ? "Empty" : "Stable"};
         for (const std::string& member : members)
-            group.members.push_back({member, CLIENT_ID, {TOPIC}, {{TOPIC, TOPIC, {0}}}});
-        talk_.check(route_for(ShareGroupDescribe::API), ShareGroupDescribe{{GROUP}}, {{group}});
+            group.members.push_back({.member_id = member,
+                                     .client_id = CLIENT_ID,
+                                     .topics = {TOPIC},
+                                     .assignment = {{{TOPIC, {0}}}}});
+        talk_.check(route_for(api::SHARE_GROUP_DESCRIBE),
+                    ShareGroupDescribeRequest{{.groups = {GROUP}}}, {{group}});
     }
 
-    void move_to(std::int64_t offset, std::int16_t error) {
-        AlterShareGroupOffsets::Response predicted{error};
-        if (error == NO_ERROR) predicted.topics = {{TOPIC, {{0, NO_ERROR}}}};
-        talk_.check(route_for(AlterShareGroupOffsets::API),
-                    AlterShareGroupOffsets{GROUP, {{TOPIC, {{0, offset}}}}}, predicted);
+    void move_to(std::int64_t offset, Code error) {
+        AlterShareGroupOffsetsResponse predicted{{error}};
+        if (error == NO_ERROR) predicted.topics = {{TOPIC, {{0, {NO_ERROR}}}}};
+        talk_.check(route_for(api::ALTER_SHARE_GROUP_OFFSETS),
+                    AlterShareGroupOffsetsRequest{GROUP, {{TOPIC, {{0, offset}}}}}, predicted);
     }
 
     // -1 for none.
     void expect_start(std::int64_t offset) {
         const std::int64_t lag = offset < 0 ? -1 : RECORD_COUNT - offset;
-        talk_.check(route_for(DescribeShareGroupOffsets::API),
-                    DescribeShareGroupOffsets{{{GROUP, {{TOPIC, {0}}}}}},
-                    {{{GROUP, {{TOPIC, {{0, offset, lag}}}}}}});
+        talk_.check(route_for(api::DESCRIBE_SHARE_GROUP_OFFSETS),
+                    DescribeShareGroupOffsetsRequest{{{GROUP, Topics<std::int32_t>{{TOPIC, {0}}}}}},
+                    {{{GROUP, {}, {{TOPIC, {{.index = 0, .start_offset = offset, .lag = lag}}}}}}});
     }
 
-    void delete_offsets(std::int16_t error) {
-        DeleteShareGroupOffsets::Response predicted{error};
+    void delete_offsets(Code error) {
+        DeleteShareGroupOffsetsResponse predicted{{error}};
         if (error == NO_ERROR) predicted.topics = {{TOPIC}};
-        talk_.check(route_for(DeleteShareGroupOffsets::API),
-                    DeleteShareGroupOffsets{GROUP, {{TOPIC}}}, predicted);
+        talk_.check(route_for(api::DELETE_SHARE_GROUP_OFFSETS),
+                    DeleteShareGroupOffsetsRequest{GROUP, {TOPIC}}, predicted);
     }
 
     // After its backoff, a record that is released comes again before any later one.
@@ -103,15 +114,15 @@ class ShareTrial {
         for (int count = 1; count <= release_count + 1; ++count) {
             fetch(offset, static_cast<std::int16_t>(count));
             const bool rejects = offset + 1 < RECORD_COUNT && trial_.rng.one_in(4);
-            const std::int8_t type = count <= release_count ? ShareFetch::RELEASE
-                                     : rejects              ? ShareFetch::REJECT
-                                                            : ShareFetch::ACCEPT;
-            acknowledge(offset, type, session_epoch_++, {NO_ERROR, {{TOPIC, {{0, NO_ERROR}}}}});
+            const AcknowledgeType type = count <= release_count ? AcknowledgeType::RELEASE
+                                         : rejects              ? AcknowledgeType::REJECT
+                                                                : AcknowledgeType::ACCEPT;
+            acknowledge(offset, type, session_epoch_++, {.topics = {{TOPIC, {{0}}}}});
             trial_.expect_synced();
-            acknowledge(offset, ShareFetch::ACCEPT, session_epoch_++,
-                        {NO_ERROR, {{TOPIC, {{0, INVALID_RECORD_STATE}}}}});
-            if (type == ShareFetch::RELEASE) trial_.cluster.wait(milliseconds(1'300) * count);
-            if (type == ShareFetch::REJECT) await_dead_letter(offset);
+            acknowledge(offset, AcknowledgeType::ACCEPT, session_epoch_++,
+                        {.topics = {{TOPIC, {{0, {}, {INVALID_RECORD_STATE}}}}}});
+            if (type == AcknowledgeType::RELEASE) trial_.cluster.wait(milliseconds(1'300) * count);
+            if (type == AcknowledgeType::REJECT) await_dead_letter(offset);
         }
     }
 
@@ -126,31 +137,32 @@ class ShareTrial {
     }
 
     void fetch(std::int64_t offset, std::int16_t delivery_count) {
-        ShareFetch request{{GROUP, MEMBER, session_epoch_++, false, {{TOPIC, {{0}}}}}};
+        ShareFetchRequest request{{GROUP, MEMBER, session_epoch_++, false, {{TOPIC, {{0}}}}}};
         request.wait_ms_max = 500;
+        request.bytes_min = 1;
+        request.bytes_max = 1 << 20;
         request.count_max = 1;
-        auto seen = talk_.call(route_for(ShareFetch::API, true), request);
+        auto seen = talk_.call(route_for(api::SHARE_FETCH, true), request);
         for (auto& topic : seen.topics) {
-            for (ShareFetch::Fetched& fetched : topic.partitions)
+            for (ShareResponse::Partition& fetched : topic.partitions)
                 fetched.batches.clear();
         }
         talk_.compare(
-            ShareFetch::Response{
-                NO_ERROR,
-                {{TOPIC, {{0, NO_ERROR, NO_ERROR, {}, {{offset, offset, delivery_count}}}}}}},
+            ShareFetchResponse{
+                {.topics = {{TOPIC, {{.acquired = {{offset, offset, delivery_count}}}}}}}},
             seen);
     }
 
-    void acknowledge(std::int64_t offset, std::int8_t type, std::int32_t session_epoch,
-                     const ShareAcknowledge::Response& predicted) {
-        const ShareAcknowledge request{
+    void acknowledge(std::int64_t offset, AcknowledgeType type, std::int32_t session_epoch,
+                     const ShareResponse& predicted) {
+        const ShareAcknowledgeRequest request{
             {GROUP, MEMBER, session_epoch, false, {{TOPIC, {{0, {{offset, offset, {type}}}}}}}}};
-        talk_.check(route_for(ShareAcknowledge::API, true), request, predicted);
+        talk_.check(route_for(api::SHARE_ACKNOWLEDGE, true), request, {predicted});
     }
 
     Trial& trial_;
     Conversation& talk_;
-    std::int32_t session_epoch_ = ShareFetch::OPENS;
+    std::int32_t session_epoch_ = OPEN_SESSION_EPOCH;
 };
 
 }  // namespace

@@ -2,7 +2,7 @@
 // updates the model. A read_back_ function compares all of one kind of state.
 #pragma once
 
-#include "sim/base/kafka_topic_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/kafka/trial.h"
 
 namespace mortar::sim::kafka_wire {
@@ -14,14 +14,14 @@ void step_heartbeat(Trial& trial);
 void step_leave(Trial& trial);
 void step_cooperate(Trial& trial);
 // Mostly of a member; else a stale or mistaken one.
-Membership draw_claim(Trial& trial);
-void leave_group(Trial& trial, Route route, const LeaveGroup& request);
+MemberClaim draw_claim(Trial& trial);
+void leave_group(Trial& trial, Route route, const LeaveGroupRequest& request);
 // A member that has lost its rights is expelled.
-std::int16_t member_error(Trial& trial, Route route, const Membership& claim);
+Code member_error(Trial& trial, Route route, const MemberClaim& claim);
 // Seldom with another token than the member's own.
-Route member_route(Trial& trial, const Api& api, const Membership& claim, int instance_id_since);
+Route member_route(Trial& trial, const Api& api, const MemberClaim& claim, int instance_id_since);
 // A classic member of a modern group joins, and mostly syncs.
-void rejoin_mixed_group(Trial& trial, Membership claim, JoinGroup request,
+void rejoin_mixed_group(Trial& trial, MemberClaim claim, JoinGroupRequest request,
                         const Topics<std::int32_t>& owned);
 void step_settle_classic_group(Trial& trial);
 
@@ -60,7 +60,7 @@ void step_fetch_offsets(Trial& trial);
 void step_delete_offsets(Trial& trial);
 void read_back_offsets(Trial& trial);
 void read_offsets_as(Trial& trial, std::size_t token);
-void commit_offsets(Trial& trial, Route route, const OffsetCommit& request);
+void commit_offsets(Trial& trial, Route route, const OffsetCommitRequest& request);
 
 // topic_steps.cc
 void step_metadata(Trial& trial);
@@ -77,9 +77,9 @@ void step_alter_configs_incrementally(Trial& trial);
 void step_describe_configs(Trial& trial);
 void step_alter_configs_at_once(Trial& trial);
 void read_back_settings(Trial& trial);
-std::vector<Setting> draw_settings(Trial& trial);
-bool are_valid(const std::vector<Setting>& settings);
-std::map<std::string, std::string> as_map(const std::vector<Setting>& settings);
+std::vector<ConfigChange> draw_settings(Trial& trial);
+bool are_valid(const std::vector<ConfigChange>& settings);
+std::map<std::string, std::string> as_map(const std::vector<ConfigChange>& settings);
 
 // record_steps.cc
 void step_produce(Trial& trial);
@@ -94,8 +94,8 @@ void produce_to(Trial& trial, Route route, const std::vector<TopicPartition>& pa
 // Mostly none or the current one.
 std::int32_t draw_leader_epoch(Trial& trial);
 // The error of a request to a partition's leader, whatever it asks.
-std::int16_t leader_error(const Trial& trial, const Api& api, Route route, Need need,
-                          const TopicPartition& partition, std::int32_t leader_epoch = -1);
+Code leader_error(const Trial& trial, const Api& api, Route route, Need need,
+                  const TopicPartition& partition, std::int32_t leader_epoch = -1);
 
 // fetch_steps.cc
 void step_fetch(Trial& trial);

@@ -17,17 +17,19 @@ void compare_due_responses(Trial& trial) {
     const GroupOutbox due = std::exchange(trial.model.outbox, {});
     for (const auto& [id, predicted] : due.joins) {
         if (trial.cut_off.erase(id) > 0) continue;
-        auto seen = talk.receive<JoinGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
-        if (seen.error != NO_ERROR)
-            seen = {.error = seen.error,
-                    .member_id = seen.error == MEMBER_ID_REQUIRED ? seen.member_id : ""};
-        std::ranges::sort(seen.members, {}, &JoinGroup::Member::member_id);
+        auto seen =
+            talk.receive<JoinGroupRequest>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
+        if (seen.code != NO_ERROR)
+            seen = {.code = seen.code,
+                    .member_id = seen.code == MEMBER_ID_REQUIRED ? seen.member_id : ""};
+        std::ranges::sort(seen.members, {}, &JoinGroupResponse::Member::member_id);
         talk.compare(predicted, seen);
     }
     for (const auto& [id, predicted] : due.syncs) {
         if (trial.cut_off.erase(id) > 0) continue;
-        auto seen = talk.receive<SyncGroup>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
-        if (seen.head.error != NO_ERROR) seen = {seen.head, seen.assignment};
+        auto seen =
+            talk.receive<SyncGroupRequest>(*trial.waiting.extract(id).mapped(), DEADLINE_MARGIN);
+        if (seen.code != NO_ERROR) seen = {seen.code, seen.assignment};
         talk.compare(predicted, seen);
     }
 }
@@ -37,7 +39,7 @@ bool end_a_race(Trial& trial) {
         if (const NullableString member_id =
                 group.modern ? group.modern->member_in_race(DEADLINE_MARGIN / 2)
                              : group.classic.member_in_race(DEADLINE_MARGIN / 2)) {
-            leave_group(trial, trial.direct(LeaveGroup::API), {name, {{*member_id}}});
+            leave_group(trial, trial.direct(api::LEAVE_GROUP), {name, {{*member_id}}});
             return true;
         }
     }
@@ -66,15 +68,15 @@ void follow_new_leader(Trial& trial, const BrokerNode* deposed) {
 
 // Nothing but the loss of the leader ends them in time. The group is never stored, so the model need not know it.
 std::vector<ExchangePtr> start_long_waits(Trial& trial) {
-    JoinGroup join{{"stranded"}, 60'000, 60'000, "connect", {{"default"}}};
-    trial.talk.call(trial.direct(JoinGroup::API), join);  // it gets an id, and never comes back
+    JoinGroupRequest join{"stranded", 60'000, 60'000, {}, "connect", {{"default"}}};
+    trial.talk.call(trial.direct(api::JOIN_GROUP), join);  // it gets an id, and never comes back
     join.member.instance_id = "waiting";
-    Fetch poll{.wait_ms_max = 30'000, .bytes_max = 1};
+    FetchRequest poll{.wait_ms_max = 30'000, .bytes_min = 1, .bytes_max = 1};
     for (const TopicPartition& partition : trial.all_partitions())
         add_partition(poll.topics, partition.first,
                       {partition.second, trial.model.partition(partition).end(), 1});
-    return {trial.talk.send(trial.direct(JoinGroup::API), join),
-            trial.talk.send(trial.direct(Fetch::API), poll)};
+    return {trial.talk.send(trial.direct(api::JOIN_GROUP), join),
+            trial.talk.send(trial.direct(api::FETCH), poll)};
 }
 
 void cut_off_leader(Trial& trial, BrokerNode& leader) {
@@ -83,10 +85,10 @@ void cut_off_leader(Trial& trial, BrokerNode& leader) {
     const std::vector<ExchangePtr> left_behind = start_long_waits(trial);
     follow_new_leader(trial, &leader);
     const Route route{0, leader.index(), 4};
-    const std::int16_t error = trial.talk.call(route, Heartbeat{draw_claim(trial)}).error;
+    const Code error = trial.talk.call(route, HeartbeatRequest{draw_claim(trial)}).code;
     trial.talk.expect(error == NOT_COORDINATOR || error == COORDINATOR_NOT_AVAILABLE,
                       "a deposed leader serves no group");
-    trial.talk.check(route, Fetch{.topics = {{"b", {{}}}}},
+    trial.talk.check(route, FetchRequest{.bytes_min = 1, .bytes_max = 0, .topics = {{"b", {{}}}}},
                      {.topics = {{"b", {{0, NOT_LEADER_OR_FOLLOWER}}}}});
     // It steps down soon after its lease has lapsed.
     const MonoTime limit = trial.now() + seconds(4);
@@ -152,9 +154,10 @@ void find_new_leader(Trial& trial, const BrokerNode* deposed) {
     trial.leads_since = trial.now();
     trial.model.leader_epoch = static_cast<std::int32_t>(view.leader_epoch.value) - 1;
     while (trial.goes_on()) {
-        const ExchangePtr probe = trial.talk.send(trial.direct(ListGroups::API), ListGroups());
+        const ExchangePtr probe =
+            trial.talk.send(trial.direct(api::LIST_GROUPS), ListGroupsRequest());
         trial.talk.await(*probe, Conversation::PATIENCE);
-        if (probe->body.ok() && trial.talk.receive<ListGroups>(*probe).head.error == NO_ERROR)
+        if (probe->body.ok() && trial.talk.receive<ListGroupsRequest>(*probe).code == NO_ERROR)
             break;
         trial.talk.expect(trial.now() < trial.leads_since + seconds(2),
                           "a new leader loads its groups");

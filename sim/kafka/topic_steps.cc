@@ -8,10 +8,10 @@ namespace mortar::sim::kafka_wire {
 namespace {
 
 void learn_new_id(Trial& trial, const std::string& name) {
-    Metadata request;
+    MetadataRequest request{.may_create = false};
     request.topics.emplace() = {{name}};
-    for (const Metadata::Topic& topic :
-         trial.talk.call(trial.direct(Metadata::API), request).topics) {
+    for (const MetadataResponse::Topic& topic :
+         trial.talk.call(trial.direct(api::METADATA), request).topics) {
         constexpr Uuid NO_ID = {};
         trial.talk.expect(topic.id != NO_ID && trial.talk.topic_ids().name_of(topic.id).empty(),
                           "a topic that was created exists, with a new id");
@@ -20,7 +20,7 @@ void learn_new_id(Trial& trial, const std::string& name) {
 }
 
 void add_topic(Trial& trial, const std::string& name, std::int32_t partition_count,
-               const std::vector<Setting>& settings = {}) {
+               const std::vector<ConfigChange>& settings = {}) {
     trial.model.topics[name] = {
         std::vector<ModelPartition>(static_cast<std::size_t>(partition_count)), as_map(settings),
         trial.model.leader_epoch};
@@ -50,67 +50,66 @@ std::int32_t topic_operations(const ClusterModel& model, std::size_t token,
     return operations;
 }
 
-Metadata::Topic predict_topic(Trial& trial, Route route, const Metadata& request,
-                              const Metadata::Asked& asked) {
+MetadataResponse::Topic predict_topic(Trial& trial, Route route, const MetadataRequest& request,
+                                      const MetadataRequest::Topic& asked) {
     const TopicIds& ids = trial.talk.topic_ids();
-    const std::string name = asked.name.empty() ? ids.name_of(asked.id) : asked.name;
-    const std::int16_t error =
-        trial.model.topic_error(route.token, Need::SEE, name, asked.name.empty());
+    const std::string name = asked.name.value_or(ids.name_of(asked.id));
+    const Code error = trial.model.topic_error(route.token, Need::SEE, name, !asked.name);
     if (error == UNKNOWN_TOPIC_OR_PARTITION && request.may_create && trial.creates_by_use)
         return {TOPIC_AUTHORIZATION_FAILED, name};
     if (error != NO_ERROR) return {error, asked.name, asked.id};
-    Metadata::Topic topic{NO_ERROR, name, ids.id_of(name)};
-    if (request.wants_operations)
+    MetadataResponse::Topic topic{NO_ERROR, name, ids.id_of(name)};
+    if (request.wants_topic_operations)
         topic.operations = topic_operations(trial.model, route.token, name);
-    std::vector<std::int32_t> replicas = {1, 2, 3};
-    replicas.resize(trial.cluster.brokers().size());
+    const auto replicas = std::make_shared<MetadataResponse::Replicas>();
+    replicas->all = {1, 2, 3};
+    replicas->all.resize(trial.cluster.brokers().size());
     for (std::int32_t index = 0; index < std::ssize(trial.model.topics[name].partitions); ++index)
         topic.partitions.push_back({NO_ERROR, index, trial.endpoint(trial.leader).node_id,
                                     trial.model.leader_epoch, replicas});
     return topic;
 }
 
-void check_metadata(Trial& trial, Route route, const Metadata& request) {
+void check_metadata(Trial& trial, Route route, const MetadataRequest& request) {
     ClusterModel& model = trial.model;
     const ExchangePtr exchange = trial.talk.send(route, request);
     trial.talk.await(*exchange, Conversation::PATIENCE);
-    Metadata::Response predicted{.controller = trial.endpoint(trial.leader).node_id};
-    for (const Metadata::Asked& asked : request.topics.value_or(std::vector<Metadata::Asked>())) {
-        if (request.may_create && trial.creates_by_use && !asked.name.empty() &&
-            model.may(route.token, Need::SEE, asked.name) &&
-            model.topic_error(route.token, Need::CREATE, asked.name) == UNKNOWN_TOPIC_OR_PARTITION)
-            add_topic(trial, asked.name, DEFAULT_PARTITION_COUNT);
+    MetadataResponse predicted{.controller = trial.endpoint(trial.leader).node_id};
+    for (const MetadataRequest::Topic& asked :
+         request.topics.value_or(std::vector<MetadataRequest::Topic>())) {
+        if (request.may_create && trial.creates_by_use && asked.name &&
+            model.may(route.token, Need::SEE, *asked.name) &&
+            model.topic_error(route.token, Need::CREATE, *asked.name) == UNKNOWN_TOPIC_OR_PARTITION)
+            add_topic(trial, *asked.name, DEFAULT_PARTITION_COUNT);
         predicted.topics.push_back(predict_topic(trial, route, request, asked));
     }
-    auto seen = trial.talk.receive<Metadata>(*exchange);
-    for (Metadata::Topic& topic : seen.topics) {
-        if (topic.error != NO_ERROR) topic.operations = INT32_MIN;
+    auto seen = trial.talk.receive<MetadataRequest>(*exchange);
+    for (MetadataResponse::Topic& topic : seen.topics) {
+        if (topic.code != NO_ERROR) topic.operations = INT32_MIN;
     }
     if (!request.topics || (route.version == 0 && request.topics->empty())) {
         for (const auto& [name, topic] : model.topics) {
             if (model.may(route.token, Need::SEE, name))
                 predicted.topics.push_back(predict_topic(trial, route, request, {name}));
         }
-        std::ranges::sort(seen.topics, {}, &Metadata::Topic::name);
+        std::ranges::sort(seen.topics, {}, &MetadataResponse::Topic::name);
     }
     for (std::size_t broker = 0; broker < trial.cluster.brokers().size(); ++broker) {
-        const Endpoint endpoint = trial.endpoint(broker);
-        const auto is_it = [&](const auto& each) {
-            return each.endpoint.node_id == endpoint.node_id;
-        };
+        const BrokerAddress endpoint = trial.endpoint(broker);
+        const auto is_it = [&](const auto& each) { return each.node_id == endpoint.node_id; };
         if (trial.is_settled() || broker == trial.leader ||
             std::ranges::any_of(seen.brokers, is_it))
-            predicted.brokers.push_back({endpoint});
+            predicted.brokers.push_back(endpoint);
     }
     trial.talk.compare(predicted, seen);
 }
 
-CreateTopics::Topic draw_new_topic(Trial& trial, const std::string& name) {
-    CreateTopics::Topic topic{name,
-                              trial.one_of({-1, -1, 1, 1, 3, 3, 0, 65'537}),
-                              trial.one_of<std::int16_t>({-1, -1, -1, -1, 1, 3, 0, 4}),
-                              {},
-                              draw_settings(trial)};
+CreateTopicsRequest::Topic draw_new_topic(Trial& trial, const std::string& name) {
+    CreateTopicsRequest::Topic topic{name,
+                                     trial.one_of({-1, -1, 1, 1, 3, 3, 0, 65'537}),
+                                     trial.one_of<std::int16_t>({-1, -1, -1, -1, 1, 3, 0, 4}),
+                                     {},
+                                     draw_settings(trial)};
     if (trial.rng.one_in(6))
         topic = {name,
                  trial.one_of({-1, -1, 1}),
@@ -119,69 +118,70 @@ CreateTopics::Topic draw_new_topic(Trial& trial, const std::string& name) {
     return topic;
 }
 
-std::int16_t shape_error(const Trial& trial, const CreateTopics::Topic& topic) {
-    for (const CreateTopics::Placement& placement : topic.placements) {
+Code shape_error(const Trial& trial, const CreateTopicsRequest::Topic& topic) {
+    for (const CreateTopicsRequest::Assignment& placement : topic.assignments) {
         if (topic.partition_count != -1) return INVALID_REQUEST;
-        if (placement.index != 0 || placement.brokers != std::vector{1})
+        if (placement.index != 0 || placement.nodes != std::vector{1})
             return INVALID_REPLICA_ASSIGNMENT;
     }
-    if (topic.replica_count == 0 || topic.replica_count > std::ssize(trial.cluster.brokers()))
+    if (topic.replication_factor == 0 ||
+        topic.replication_factor > std::ssize(trial.cluster.brokers()))
         return INVALID_REPLICATION_FACTOR;
     if (topic.partition_count == 0 || topic.partition_count > UINT16_MAX) return INVALID_PARTITIONS;
-    return are_valid(topic.settings) ? NO_ERROR : INVALID_CONFIG;
+    return are_valid(topic.configs) ? NO_ERROR : INVALID_CONFIG;
 }
 
-CreateTopics::Created predict_creation(Trial& trial, Route route, const CreateTopics& request,
-                                       const CreateTopics::Topic& topic) {
-    if (std::ranges::count(request.topics, topic.name, &CreateTopics::Topic::name) > 1)
-        return {topic.name, INVALID_REQUEST};
-    if (topic.name.find('$') != std::string::npos) return {topic.name, INVALID_TOPIC_EXCEPTION};
+CreateTopicsResponse::Topic predict_creation(Trial& trial, Route route,
+                                             const CreateTopicsRequest& request,
+                                             const CreateTopicsRequest::Topic& topic) {
+    if (std::ranges::count(request.topics, topic.name, &CreateTopicsRequest::Topic::name) > 1)
+        return {topic.name, {INVALID_REQUEST}};
+    if (topic.name.find('$') != std::string::npos) return {topic.name, {INVALID_TOPIC_EXCEPTION}};
     if (!trial.model.may(route.token, Need::CREATE, topic.name))
-        return {topic.name, TOPIC_AUTHORIZATION_FAILED};
-    if (trial.model.topics.contains(topic.name)) return {topic.name, TOPIC_ALREADY_EXISTS};
-    CreateTopics::Created created{topic.name, shape_error(trial, topic)};
+        return {topic.name, {TOPIC_AUTHORIZATION_FAILED}};
+    if (trial.model.topics.contains(topic.name)) return {topic.name, {TOPIC_ALREADY_EXISTS}};
+    CreateTopicsResponse::Topic created{topic.name, {shape_error(trial, topic)}};
     std::int32_t count =
         topic.partition_count == -1 ? DEFAULT_PARTITION_COUNT : topic.partition_count;
-    if (!topic.placements.empty()) count = 1;
-    if (created.error != NO_ERROR) return created;
+    if (!topic.assignments.empty()) count = 1;
+    if (created.status.code != NO_ERROR) return created;
     created.partition_count = count;
-    for (const auto& [name, value] : as_map(topic.settings))
-        created.settings.push_back({{name, value}, SET_FOR_TOPIC});
-    if (!request.only_validates) {
-        add_topic(trial, topic.name, created.partition_count, topic.settings);
+    for (const auto& [name, value] : as_map(topic.configs))
+        created.configs.push_back({.name = name, .value = value, .source = ConfigSource::TOPIC});
+    if (!request.validate_only) {
+        add_topic(trial, topic.name, created.partition_count, topic.configs);
         created.id = trial.talk.topic_ids().id_of(topic.name);
     }
     if (!trial.model.may(route.token, Need::SEE_SETTINGS, topic.name))
-        return {topic.name, NO_ERROR, created.id};
+        return {topic.name, {NO_ERROR}, created.id};
     return created;
 }
 
-void create_topics(Trial& trial, Route route, const CreateTopics& request) {
+void create_topics(Trial& trial, Route route, const CreateTopicsRequest& request) {
     const ExchangePtr exchange = trial.talk.send(route, request);
     trial.talk.await(*exchange, Conversation::PATIENCE);
-    CreateTopics::Response predicted;
+    CreateTopicsResponse predicted;
     Names named;
-    for (const CreateTopics::Topic& topic : request.topics) {
+    for (const CreateTopicsRequest::Topic& topic : request.topics) {
         if (named.insert(topic.name).second)
             predicted.topics.push_back(predict_creation(trial, route, request, topic));
     }
-    auto seen = trial.talk.receive<CreateTopics>(*exchange);
-    for (CreateTopics::Created& topic : seen.topics)
-        std::erase_if(topic.settings,
-                      [](const auto& each) { return each.source != SET_FOR_TOPIC; });
+    auto seen = trial.talk.receive<CreateTopicsRequest>(*exchange);
+    for (CreateTopicsResponse::Topic& topic : seen.topics)
+        std::erase_if(topic.configs,
+                      [](const auto& each) { return each.source != ConfigSource::TOPIC; });
     trial.talk.compare(predicted, seen);
 }
 
-std::int16_t predict_growth(Trial& trial, Route route, const CreatePartitions::Topic& topic,
-                            bool only_validates) {
-    if (const std::int16_t error = trial.model.topic_error(route.token, Need::GROW, topic.name);
+Code predict_growth(Trial& trial, Route route, const CreatePartitionsRequest::Topic& topic,
+                    bool only_validates) {
+    if (const Code error = trial.model.topic_error(route.token, Need::GROW, topic.name);
         error != NO_ERROR)
         return error;
     std::vector<ModelPartition>& partitions = trial.model.topics[topic.name].partitions;
     const std::int64_t added_count = topic.total - std::ssize(partitions);
     if (added_count <= 0 || topic.total > UINT16_MAX) return INVALID_PARTITIONS;
-    if (topic.placements &&
-        (added_count != 1 || topic.placements->front().brokers != std::vector{1}))
+    if (topic.assignments && (added_count != 1 || topic.assignments->front() != std::vector{1}))
         return INVALID_REPLICA_ASSIGNMENT;
     if (!only_validates) partitions.resize(static_cast<std::size_t>(topic.total));
     return NO_ERROR;
@@ -190,26 +190,27 @@ std::int16_t predict_growth(Trial& trial, Route route, const CreatePartitions::T
 }  // namespace
 
 void step_metadata(Trial& trial) {
-    const Route route = trial.draw_route_to_any(Metadata::API);
-    Metadata request{.may_create = route.version < 4 || trial.rng.one_in(2),
-                     .wants_operations = trial.rng.one_in(2)};
+    const Route route = trial.draw_route_to_any(api::METADATA);
+    MetadataRequest request{.may_create = route.version < 4 || trial.rng.one_in(2),
+                            .wants_topic_operations = trial.rng.one_in(2)};
     if (route.version > 0 && trial.rng.one_in(3)) return check_metadata(trial, route, request);
-    std::vector<Metadata::Asked>& topics = request.topics.emplace();
+    std::vector<MetadataRequest::Topic>& topics = request.topics.emplace();
     const bool is_by_id = route.version >= 12 && trial.rng.one_in(2);
     for (const std::string& name : trial.rng.one_in(8) ? Names() : trial.draw_topics()) {
-        if (is_by_id) topics.push_back({"", trial.talk.topic_ids().id_of(name)});
+        if (is_by_id) topics.push_back({{}, trial.talk.topic_ids().id_of(name)});
         if (!is_by_id && name != GONE_TOPIC) topics.push_back({name});
     }
     check_metadata(trial, route, request);
 }
 
 void read_back_topics(Trial& trial) {
-    check_metadata(trial, trial.direct(Metadata::API), {});
+    check_metadata(trial, trial.direct(api::METADATA), {.may_create = false});
 }
 
 void step_create_topics(Trial& trial) {
-    const Route route = trial.draw_route_to_any(CreateTopics::API);
-    CreateTopics request{.only_validates = trial.rng.one_in(5)};
+    const Route route = trial.draw_route_to_any(api::CREATE_TOPICS);
+    CreateTopicsRequest request{.validate_only = trial.rng.one_in(5),
+                                .timeout_ms = ADMIN_TIMEOUT_MS};
     for (const char* name : TRIAL_TOPICS) {
         if (!trial.model.topics.contains(name) || trial.rng.one_in(4))
             request.topics.push_back(draw_new_topic(trial, name));
@@ -220,68 +221,72 @@ void step_create_topics(Trial& trial) {
 }
 
 void create_missing_topics(Trial& trial) {
-    CreateTopics request;
+    CreateTopicsRequest request{.timeout_ms = ADMIN_TIMEOUT_MS};
     for (const char* name : TRIAL_TOPICS)
         request.topics.push_back(
             {name, trial.number(trial.has_transactions ? 2 : 1, trial.has_modern_groups ? 5 : 2)});
-    create_topics(trial, trial.direct(CreateTopics::API), request);
+    create_topics(trial, trial.direct(api::CREATE_TOPICS), request);
 }
 
 void step_race_for_a_topic(Trial& trial) {
     const std::string name = trial.any_of(TRIAL_TOPICS);
     if (trial.model.topics.contains(name)) return;
-    std::vector<std::pair<CreateTopics::Topic, ExchangePtr>> rivals;
+    std::vector<std::pair<CreateTopicsRequest::Topic, ExchangePtr>> rivals;
     for (const char* flush_ms : {"1", "2"}) {
-        const CreateTopics::Topic topic{name, trial.number(1, 2), -1, {}, {{"flush.ms", flush_ms}}};
-        Route route = trial.draw_route_to_any(CreateTopics::API);
+        const CreateTopicsRequest::Topic topic{
+            name, trial.number(1, 2), -1, {}, {{.name = "flush.ms", .value = flush_ms}}};
+        Route route = trial.draw_route_to_any(api::CREATE_TOPICS);
         route.token = 0;
-        rivals.emplace_back(topic, trial.talk.send(route, CreateTopics{{topic}}));
+        rivals.emplace_back(
+            topic, trial.talk.send(route, CreateTopicsRequest{.topics = {topic},
+                                                              .timeout_ms = ADMIN_TIMEOUT_MS}));
     }
-    std::map<std::int16_t, CreateTopics::Topic> by_error;
+    std::map<Code, CreateTopicsRequest::Topic> by_error;
     for (const auto& [topic, exchange] : rivals) {
-        for (const auto& created : trial.talk.receive<CreateTopics>(*exchange).topics)
-            by_error[created.error] = topic;
+        for (const auto& created : trial.talk.receive<CreateTopicsRequest>(*exchange).topics)
+            by_error[created.status.code] = topic;
     }
     trial.talk.expect(by_error.contains(NO_ERROR) && by_error.contains(TOPIC_ALREADY_EXISTS),
                       "of two creations at once, one succeeds and the other finds the topic");
     if (trial.goes_on())
-        add_topic(trial, name, by_error[NO_ERROR].partition_count, by_error[NO_ERROR].settings);
+        add_topic(trial, name, by_error[NO_ERROR].partition_count, by_error[NO_ERROR].configs);
 }
 
 void step_create_partitions(Trial& trial) {
-    const Route route = trial.draw_route_to_any(CreatePartitions::API);
-    CreatePartitions request{.only_validates = trial.rng.one_in(4)};
-    CreatePartitions::Response predicted;
+    const Route route = trial.draw_route_to_any(api::CREATE_PARTITIONS);
+    CreatePartitionsRequest request{.validate_only = trial.rng.one_in(4),
+                                    .timeout_ms = ADMIN_TIMEOUT_MS};
+    CreatePartitionsResponse predicted;
     for (const std::string& name : trial.draw_topics()) {
-        CreatePartitions::Topic topic{name, trial.one_of({1, 2, 2, 3, 3, 65'540})};
-        if (trial.rng.one_in(3))
-            topic.placements.emplace(1).front().brokers = {trial.one_of({1, 9})};
+        CreatePartitionsRequest::Topic topic{name, trial.one_of({1, 2, 2, 3, 3, 65'540})};
+        if (trial.rng.one_in(3)) topic.assignments.emplace(1).front() = {trial.one_of({1, 9})};
         request.topics.push_back(topic);
         predicted.topics.push_back(
-            {name, predict_growth(trial, route, topic, request.only_validates)});
+            {name, {predict_growth(trial, route, topic, request.validate_only)}});
     }
     trial.talk.check(route, request, predicted);
 }
 
 void step_delete_topics(Trial& trial) {
-    const Route route = trial.draw_route_to_any(DeleteTopics::API);
+    const Route route = trial.draw_route_to_any(api::DELETE_TOPICS);
     const bool is_by_id = route.version >= 6 && trial.rng.one_in(2);
     const Names names = trial.draw_topics();
-    DeleteTopics request{{names.begin(), names.end()}};
-    DeleteTopics::Response predicted;
+    DeleteTopicsRequest request{{names.begin(), names.end()}, {}, ADMIN_TIMEOUT_MS};
+    DeleteTopicsResponse predicted;
     for (const std::string& name : names) {
-        request.topics.push_back(is_by_id
-                                     ? DeleteTopics::Topic{"", trial.talk.topic_ids().id_of(name)}
-                                     : DeleteTopics::Topic{name});
+        request.topics.push_back(
+            is_by_id ? DeleteTopicsRequest::Topic{{}, trial.talk.topic_ids().id_of(name)}
+                     : DeleteTopicsRequest::Topic{name});
         const Need need = trial.model.may(route.token, Need::SEE, name) ? Need::DELETE : Need::SEE;
-        const std::int16_t error = trial.model.topic_error(route.token, need, name, is_by_id);
-        predicted.topics.push_back({is_by_id && error != NO_ERROR ? "" : name, error});
+        const Code error = trial.model.topic_error(route.token, need, name, is_by_id);
+        predicted.topics.push_back(
+            {is_by_id && error != NO_ERROR ? NullableString() : name, {error}});
     }
     trial.talk.check(route, request, predicted);
-    for (const auto& [name, error] : predicted.topics) {
-        if (error != NO_ERROR) continue;
+    for (const auto& [name, status, id] : predicted.topics) {
+        if (!status.ok()) continue;
         trial.expect_synced();
-        remove_topic(trial, name);
+        remove_topic(trial, name.value());
     }
 }
 

@@ -3,7 +3,7 @@
 //         markers only where it has records.
 #pragma once
 
-#include "sim/base/kafka_transaction_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/kafka/target_rules.h"
 
 namespace mortar::sim::kafka_wire {
@@ -12,13 +12,13 @@ struct ModelTransaction {
     static constexpr const char* GROUP = "h";
 
     std::string id;
-    ProducerEpoch producer = {};
-    std::vector<ProducerEpoch> zombies = {};  // replaced by another producer
+    Producer producer = {};
+    std::vector<Producer> zombies = {};  // replaced by another producer
     bool has_kip_890 = false;
     std::int32_t timeout_ms = 0;
     std::string state = "Empty";
     Partitions partitions = {};
-    std::map<TopicPartition, OffsetFetch::Committed> offsets = {};  // pending
+    std::map<TopicPartition, OffsetFetchResponse::Partition> offsets = {};  // pending
     std::map<TopicPartition, std::int32_t> next_sequences = {};
 
     bool is_open() const { return state == "Ongoing"; }

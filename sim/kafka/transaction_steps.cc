@@ -11,21 +11,23 @@ TopicPartition draw_output(Trial& trial) {
     return {trial.one_of({TRANSACTION_TOPIC, TRANSACTION_TOPIC, "a.1"}), trial.number(0, 1)};
 }
 
-PartitionErrors error_of(const TopicPartition& partition, std::int16_t error) {
+TxnOffsetCommitResponse error_of(const TopicPartition& partition, Code error) {
     return {{{partition.first, {{partition.second, error}}}}};
 }
 
-void adopt_epoch(Trial& trial, ModelTransaction& transaction, ProducerEpoch given) {
-    const ProducerEpoch old = std::exchange(transaction.producer, given);
-    trial.talk.expect(given.id == old.id ? given.epoch > old.epoch : given.id >= 0,
-                      "the producer gets a higher epoch, or a new id");
+void adopt_epoch(Trial& trial, ModelTransaction& transaction, Producer given) {
+    const Producer old = std::exchange(transaction.producer, given);
+    trial.talk.expect(
+        given.id == old.id ? given.producer_epoch > old.producer_epoch : given.id >= 0,
+        "the producer gets a higher epoch, or a new id");
     transaction.next_sequences.clear();
 }
 
-void initialize(Trial& trial, ModelTransaction& transaction, ProducerEpoch previous) {
-    Route route = route_of<InitProducerId>(trial, transaction);
+void initialize(Trial& trial, ModelTransaction& transaction, Producer previous) {
+    Route route = route_of<InitProducerIdRequest>(trial, transaction);
     if (previous.id >= 0) route.version = std::max(route.version, INIT_WITH_EPOCH_SINCE);
-    const InitProducerId request{transaction.id, transaction.timeout_ms, previous};
+    const InitProducerIdRequest request{transaction.id, transaction.timeout_ms, previous.id,
+                                        previous.producer_epoch};
     const auto given = trial.talk.call(route, request);
     trial.talk.compare({NO_ERROR, given.producer_id, given.producer_epoch}, given);
     if (previous.id < 0) trial.expect_synced();
@@ -35,21 +37,22 @@ void initialize(Trial& trial, ModelTransaction& transaction, ProducerEpoch previ
     adopt_epoch(trial, transaction, {given.producer_id, given.producer_epoch});
 }
 
-TxnOffsetCommit offset_request(Trial& trial, const ModelTransaction& transaction,
-                               const TopicPartition& partition) {
-    return {transaction.id,
-            transaction.producer,
+TxnOffsetCommitRequest offset_request(Trial& trial, const ModelTransaction& transaction,
+                                      const TopicPartition& partition) {
+    return {{transaction.id, transaction.producer},
             {ModelTransaction::GROUP},
-            {{partition.first, {{partition.second, trial.number(0, 9), trial.unique_text()}}}}};
+            {{partition.first,
+              {{.index = partition.second,
+                .offset = trial.number(0, 9),
+                .metadata = trial.unique_text()}}}}};
 }
 
 // Older versions have no PRODUCER_FENCED. After an overflow of the epoch, the id may be unknown instead.
-void expect_fenced(Trial& trial, const ModelTransaction& zombie, bool knows_fenced,
-                   std::int16_t error) {
+void expect_fenced(Trial& trial, const ModelTransaction& zombie, bool knows_fenced, Code error) {
     const bool has_old_id =
         zombie.producer.id != trial.model.transactions.at(zombie.id).producer.id;
     if (has_old_id && error == INVALID_PRODUCER_ID_MAPPING) return;
-    trial.talk.compare(ErrorResponse{knows_fenced ? PRODUCER_FENCED : INVALID_PRODUCER_EPOCH},
+    trial.talk.compare(HeartbeatResponse{knows_fenced ? PRODUCER_FENCED : INVALID_PRODUCER_EPOCH},
                        {error});
 }
 
@@ -60,20 +63,20 @@ void send_as_zombie(Trial& trial, const ModelTransaction& zombie, const Request&
     route.version = std::max(route.version, version_min);
     const auto response = trial.talk.call(route, request);
     if (!trial.goes_on()) return;
-    if constexpr (requires { response.error; }) {
-        expect_fenced(trial, zombie, route.version >= fenced_since, response.error);
+    if constexpr (requires { response.code; }) {
+        expect_fenced(trial, zombie, route.version >= fenced_since, response.code);
     } else {
         expect_fenced(trial, zombie, route.version >= fenced_since,
-                      response.topics.at(0).partitions.at(0).error);
+                      code_in(response.topics.at(0).partitions.at(0)));
     }
 }
 
 // The coordinator has aborted its transaction, but no other producer has taken its place.
 void recover_from_abort(Trial& trial, ModelTransaction& transaction) {
     note_ended(trial, transaction, false);
-    const Route route = route_of<EndTxn>(trial, transaction);
-    const EndTxn commit{transaction.id, transaction.producer, true};
-    trial.talk.expect(trial.talk.call(route, commit).error != NO_ERROR,
+    const Route route = route_of<EndTxnRequest>(trial, transaction);
+    const EndTxnRequest commit{{transaction.id, transaction.producer}, true};
+    trial.talk.expect(trial.talk.call(route, commit).code != NO_ERROR,
                       "an aborted transaction cannot be committed");
     initialize(trial, transaction, transaction.producer);
     write_in_transaction(trial, transaction, draw_output(trial));
@@ -96,8 +99,8 @@ void replace_producer(Trial& trial, ModelTransaction& transaction, std::int32_t 
 void step_replace_producer(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
     if (!trial.rng.one_in(4)) return replace_producer(trial, transaction);
-    const InitProducerId request{transaction.id, trial.one_of({-1, 0, INT32_MAX})};
-    trial.talk.check(route_of<InitProducerId>(trial, transaction), request,
+    const InitProducerIdRequest request{transaction.id, trial.one_of({-1, 0, INT32_MAX})};
+    trial.talk.check(route_of<InitProducerIdRequest>(trial, transaction), request,
                      {INVALID_TRANSACTION_TIMEOUT});
 }
 
@@ -109,7 +112,7 @@ void step_renew_epoch(Trial& trial) {
 TransactionalBatch draw_transactional_batch(Trial& trial, const ModelTransaction& transaction,
                                             const TopicPartition& partition) {
     const auto& sequences = transaction.next_sequences;
-    Batch batch{transaction.producer.id, transaction.producer.epoch,
+    Batch batch{transaction.producer.id, transaction.producer.producer_epoch,
                 sequences.contains(partition) ? sequences.at(partition) : 0};
     batch.is_transactional = true;
     batch.codec = trial.one_of({Codec::NONE, Codec::NONE, Codec::LZ4});
@@ -119,10 +122,10 @@ TransactionalBatch draw_transactional_batch(Trial& trial, const ModelTransaction
     } while (trial.rng.one_in(2));
     return {partition,
             batch,
-            {-1,
+            {transaction.id,
+             -1,
              5'000,
-             {{partition.first, {{partition.second, encode_batch(batch)}}}},
-             transaction.id}};
+             {{partition.first, {{partition.second, encode_batch(batch)}}}}}};
 }
 
 void step_write_in_transaction(Trial& trial) {
@@ -133,17 +136,17 @@ void step_write_in_transaction(Trial& trial) {
 void write_in_transaction(Trial& trial, ModelTransaction& transaction,
                           const TopicPartition& partition) {
     if (!transaction.has_kip_890 && !transaction.partitions.contains(partition)) {
-        trial.talk.check(
-            route_of<AddPartitionsToTxn>(trial, transaction),
-            AddPartitionsToTxn{transaction.id, transaction.producer, by_topic({partition})},
-            error_of(partition, NO_ERROR));
+        trial.talk.check(route_of<AddPartitionsToTxnRequest>(trial, transaction),
+                         AddPartitionsToTxnRequest{{transaction.id, transaction.producer},
+                                                   by_topic({partition})},
+                         {error_of(partition, NO_ERROR).topics});
         trial.expect_synced();
     }
     const TransactionalBatch drawn = draw_transactional_batch(trial, transaction, partition);
-    const Produce::Stored stored{partition.second, NO_ERROR,
-                                 trial.model.partition(partition).end()};
+    const ProduceResponse::Partition stored{
+        partition.second, {}, {NO_ERROR}, trial.model.partition(partition).end()};
     do {
-        trial.talk.check(route_of<Produce>(trial, transaction), drawn.request,
+        trial.talk.check(route_of<ProduceRequest>(trial, transaction), drawn.request,
                          {{{partition.first, {stored}}}});
     } while (trial.rng.one_in(6));
     note_written(trial, transaction, drawn);
@@ -177,18 +180,19 @@ void send_offsets(Trial& trial, ModelTransaction& transaction) {
         static_cast<std::size_t>(std::distance(all.begin(), all.find(transaction.id))));
     if (!transaction.has_kip_890)
         trial.talk.check(
-            route_of<AddOffsetsToTxn>(trial, transaction),
-            AddOffsetsToTxn{transaction.id, transaction.producer, ModelTransaction::GROUP}, {});
-    const Route route = route_of<TxnOffsetCommit>(trial, transaction);
-    TxnOffsetCommit request = offset_request(trial, transaction, input);
+            route_of<AddOffsetsToTxnRequest>(trial, transaction),
+            AddOffsetsToTxnRequest{{transaction.id, transaction.producer}, ModelTransaction::GROUP},
+            {});
+    const Route route = route_of<TxnOffsetCommitRequest>(trial, transaction);
+    TxnOffsetCommitRequest request = offset_request(trial, transaction, input);
     trial.talk.check(route, request, error_of(input, NO_ERROR));
     trial.expect_synced();
-    const auto [index, offset, metadata] = request.topics.front().partitions.front();
-    transaction.offsets[input] = {index, offset, metadata};
+    const auto [index, offset, leader_epoch, metadata] = request.topics.front().partitions.front();
+    transaction.offsets[input] = {.index = index, .offset = offset, .metadata = metadata.value()};
     transaction.state = "Ongoing";
-    if (route.version < TxnOffsetCommit::MEMBERSHIP_SINCE || !trial.rng.one_in(3)) return;
+    if (route.version < TXN_MEMBERSHIP_SINCE || !trial.rng.one_in(3)) return;
     request = offset_request(trial, transaction, input);
-    request.member = {ModelTransaction::GROUP, 1, "stranger"};
+    request.member = {ModelTransaction::GROUP, 1, {"stranger"}};
     trial.talk.check(route, request, error_of(input, UNKNOWN_MEMBER_ID));
 }
 
@@ -199,22 +203,22 @@ void step_end_transaction(Trial& trial) {
         return end_transaction(trial, transaction, commits);
     const bool is_repeated = !transaction.has_kip_890 &&
                              transaction.state == (commits ? "CompleteCommit" : "CompleteAbort");
-    const Route route = route_of<EndTxn>(trial, transaction);
-    const EndTxn request{transaction.id, transaction.producer, commits};
+    const Route route = route_of<EndTxnRequest>(trial, transaction);
+    const EndTxnRequest request{{transaction.id, transaction.producer}, commits};
     auto response = trial.talk.call(route, request);
     // A leader may ask for one retry, in case the commit has overtaken its batches.
-    if (transaction.has_kip_890 && response.error == CONCURRENT_TRANSACTIONS)
+    if (transaction.has_kip_890 && response.code == CONCURRENT_TRANSACTIONS)
         response = trial.talk.call(route, request);
     trial.talk.compare({is_repeated ? NO_ERROR : INVALID_TXN_STATE}, response);
 }
 
 void end_transaction(Trial& trial, ModelTransaction& transaction, bool commits) {
-    const Route route = route_of<EndTxn>(trial, transaction);
-    EndTxn request{transaction.id, transaction.producer, commits};
+    const Route route = route_of<EndTxnRequest>(trial, transaction);
+    EndTxnRequest request{{transaction.id, transaction.producer}, commits};
     const auto response = trial.talk.call(route, request);
-    trial.talk.compare({NO_ERROR, response.next}, response);
+    trial.talk.compare({NO_ERROR, response.producer}, response);
     note_ended(trial, transaction, commits);
-    if (transaction.has_kip_890) adopt_epoch(trial, transaction, response.next);
+    if (transaction.has_kip_890) adopt_epoch(trial, transaction, response.producer);
     if (trial.rng.one_in(3)) trial.talk.check(route, request, response);
     request.commits = false;
     if (commits && trial.rng.one_in(3)) trial.talk.check(route, request, {INVALID_TXN_STATE});
@@ -234,16 +238,17 @@ void step_act_as_zombie(Trial& trial) {
     const ModelTransaction& current = draw_transaction(trial);
     if (current.zombies.empty()) return;
     const std::string& id = current.id;
-    const ProducerEpoch stale =
+    const Producer stale =
         trial.rng.one_in(2) ? current.zombies.back() : trial.any_of(current.zombies);
     const ModelTransaction zombie{id, stale, {}, trial.rng.one_in(2)};
     const TopicPartition partition = draw_output(trial);
-    send_as_zombie(trial, zombie, AddPartitionsToTxn{id, stale, by_topic({partition})}, 2);
+    send_as_zombie(trial, zombie, AddPartitionsToTxnRequest{{id, stale}, by_topic({partition})}, 2);
     send_as_zombie(trial, zombie, draw_transactional_batch(trial, zombie, partition).request);
-    send_as_zombie(trial, zombie, AddOffsetsToTxn{id, stale, ModelTransaction::GROUP}, 2);
+    send_as_zombie(trial, zombie, AddOffsetsToTxnRequest{{id, stale}, ModelTransaction::GROUP}, 2);
     send_as_zombie(trial, zombie, offset_request(trial, zombie, partition));
-    send_as_zombie(trial, zombie, EndTxn{id, stale, trial.rng.one_in(2)}, 2);
-    send_as_zombie(trial, zombie, InitProducerId{id, AMPLE_TIMEOUT_MS, stale}, 4,
+    send_as_zombie(trial, zombie, EndTxnRequest{{id, stale}, trial.rng.one_in(2)}, 2);
+    send_as_zombie(trial, zombie,
+                   InitProducerIdRequest{id, AMPLE_TIMEOUT_MS, stale.id, stale.producer_epoch}, 4,
                    INIT_WITH_EPOCH_SINCE);
 }
 
@@ -252,16 +257,16 @@ void step_write_without_joining(Trial& trial) {
     const ModelTransaction& transaction = draw_transaction(trial);
     const TopicPartition partition = draw_output(trial);
     if (transaction.has_kip_890 || transaction.partitions.contains(partition)) return;
-    PartitionErrors predicted = error_of(partition, OPERATION_NOT_ATTEMPTED);
+    AddPartitionsToTxnResponse predicted{error_of(partition, OPERATION_NOT_ATTEMPTED).topics};
     add_partition(predicted.topics, GONE_TOPIC, {0, UNKNOWN_TOPIC_OR_PARTITION});
-    trial.talk.check(route_of<AddPartitionsToTxn>(trial, transaction),
-                     AddPartitionsToTxn{transaction.id, transaction.producer,
-                                        by_topic({partition, {GONE_TOPIC, 0}})},
+    trial.talk.check(route_of<AddPartitionsToTxnRequest>(trial, transaction),
+                     AddPartitionsToTxnRequest{{transaction.id, transaction.producer},
+                                               by_topic({partition, {GONE_TOPIC, 0}})},
                      predicted);
-    const Route route = route_of<Produce>(trial, transaction);
-    const std::int16_t error = route.version >= 11 ? TRANSACTION_ABORTABLE : INVALID_TXN_STATE;
+    const Route route = route_of<ProduceRequest>(trial, transaction);
+    const Code error = route.version >= 11 ? TRANSACTION_ABORTABLE : INVALID_TXN_STATE;
     trial.talk.check(route, draw_transactional_batch(trial, transaction, partition).request,
-                     {{{partition.first, {{partition.second, error}}}}});
+                     {{{partition.first, {{partition.second, {}, {error}}}}}});
 }
 
 void step_time_out(Trial& trial) {
@@ -283,8 +288,8 @@ void step_abort_as_operator(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
     if (transaction.partitions.empty()) return;
     const TopicPartition partition = trial.any_of(transaction.partitions);
-    trial.talk.check(route_of<WriteTxnMarkers>(trial, transaction),
-                     WriteTxnMarkers{{{transaction.producer, false, by_topic({partition})}}},
+    trial.talk.check(route_of<WriteTxnMarkersRequest>(trial, transaction),
+                     WriteTxnMarkersRequest{{{transaction.producer, false, by_topic({partition})}}},
                      {{{transaction.producer.id, error_of(partition, NO_ERROR).topics}}});
     recover_from_abort(trial, transaction);
 }

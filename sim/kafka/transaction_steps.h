@@ -12,7 +12,7 @@ inline constexpr const char* TRANSACTION_TOPIC = "b";
 struct TransactionalBatch {
     TopicPartition partition;
     Batch batch;
-    Produce request;
+    ProduceRequest request;
 };
 
 // transaction_steps.cc
@@ -38,14 +38,22 @@ void end_transaction(Trial& trial, ModelTransaction& transaction, bool commits);
 void note_written(Trial& trial, ModelTransaction& transaction, const TransactionalBatch& written);
 void note_ended(Trial& trial, ModelTransaction& transaction, bool commits);
 
+// Nothing if all its versions serve both protocols.
+inline std::optional<int> first_with_kip_890(const Api& sent) {
+    if (sent.key == api::PRODUCE.key) return PRODUCE_KIP_890_SINCE;
+    if (sent.key == api::TXN_OFFSET_COMMIT.key) return TXN_OFFSET_COMMIT_KIP_890_SINCE;
+    if (sent.key == api::END_TXN.key) return END_TXN_KIP_890_SINCE;
+    return std::nullopt;
+}
+
 // In a version of the producer's protocol.
 template <class Request>
 Route route_of(Trial& trial, const ModelTransaction& transaction) {
-    int oldest = Request::API.version_min;
-    int newest = Request::API.version_max;
-    if constexpr (requires { Request::KIP_890_SINCE; }) {
-        if (transaction.has_kip_890) oldest = Request::KIP_890_SINCE;
-        if (!transaction.has_kip_890) newest = Request::KIP_890_SINCE - 1;
+    int oldest = API_OF<Request>.version_min;
+    int newest = API_OF<Request>.version_max;
+    if (const std::optional<int> first = first_with_kip_890(API_OF<Request>)) {
+        if (transaction.has_kip_890) oldest = *first;
+        if (!transaction.has_kip_890) newest = *first - 1;
     }
     return {0, trial.leader, trial.number(oldest, newest), true};
 }

@@ -72,11 +72,11 @@ TopicId decisions_topic(const Trial& trial) {
     return trial.cluster.brokers()[trial.leader]->broker()->catalog().kafka_offsets_topic();
 }
 
-EndTxn prepare_commit(Trial& trial, ModelTransaction& transaction) {
+EndTxnRequest prepare_commit(Trial& trial, ModelTransaction& transaction) {
     for (const std::int32_t index : {0, 1})
         write_in_transaction(trial, transaction, {TRANSACTION_TOPIC, index});
     send_offsets(trial, transaction);
-    return {transaction.id, transaction.producer, true};
+    return {{transaction.id, transaction.producer}, true};
 }
 
 // A commit that is decided lacks one of its markers, and any other lacks all.
@@ -87,7 +87,7 @@ TopicId topic_to_stall(const Trial& trial, bool is_decided) {
 void interrupt_a_commit(Trial& trial) {
     ModelTransaction& transaction = draw_transaction(trial);
     const bool is_decided = trial.rng.one_in(2);
-    const EndTxn commit = prepare_commit(trial, transaction);
+    const EndTxnRequest commit = prepare_commit(trial, transaction);
     send_while_stalled(trial, topic_to_stall(trial, is_decided), transaction, commit);
     (is_decided ? step_fetch_stable_offsets : read_back_committed)(trial);
     cut_power(trial);
@@ -106,7 +106,8 @@ void interrupt_a_join(Trial& trial) {
     write_in_transaction(trial, transaction, partition);
     end_transaction(trial, transaction, trial.rng.one_in(2));
     const TransactionalBatch drawn = draw_transactional_batch(trial, transaction, partition);
-    const Produce::Stored stored{0, NO_ERROR, trial.model.partition(partition).end()};
+    const ProduceResponse::Partition stored{
+        0, {}, {NO_ERROR}, trial.model.partition(partition).end()};
     send_while_stalled(trial, decisions_topic(trial), transaction, drawn.request);
     note_written(trial, transaction, drawn);
     cut_power(trial);
@@ -114,7 +115,7 @@ void interrupt_a_join(Trial& trial) {
     read_back_committed(trial);
     read_back_transactions(trial);
     if (trial.rng.one_in(2))
-        trial.talk.check(route_of<Produce>(trial, transaction), drawn.request,
+        trial.talk.check(route_of<ProduceRequest>(trial, transaction), drawn.request,
                          {{{partition.first, {stored}}}});
 }
 
@@ -125,8 +126,9 @@ void interrupt_a_batch(Trial& trial) {
     write_in_transaction(trial, transaction, partition);
     send_while_stalled(trial, trial.native_topic(TRANSACTION_TOPIC)->topic_id, transaction,
                        draw_transactional_batch(trial, transaction, partition).request);
-    trial.talk.check(route_of<EndTxn>(trial, transaction),
-                     EndTxn{transaction.id, transaction.producer, true}, {CONCURRENT_TRANSACTIONS});
+    trial.talk.check(route_of<EndTxnRequest>(trial, transaction),
+                     EndTxnRequest{{transaction.id, transaction.producer}, true},
+                     {CONCURRENT_TRANSACTIONS});
     cut_power(trial);
     start_cluster(trial);
 }
@@ -146,9 +148,9 @@ void delay_a_commit_across_terms(Trial& trial) {
     ModelTransaction& transaction = draw_new_producer(trial, false);
     Conversation abandoned(trial.cluster, "abandoned");
     for (const auto& broker : brokers)
-        abandoned.call(Route{0, broker->index(), 0, true}, ListGroups());
+        abandoned.call(Route{0, broker->index(), 0, true}, ListGroupsRequest());
     if (!trial.talk.require(abandoned.verdict())) return;
-    const EndTxn commit = prepare_commit(trial, transaction);
+    const EndTxnRequest commit = prepare_commit(trial, transaction);
     end_transaction(trial, transaction, true);
     write_in_transaction(trial, transaction, {TRANSACTION_TOPIC, 0});
     BrokerNode& deposed = *brokers[trial.leader];
@@ -157,7 +159,7 @@ void delay_a_commit_across_terms(Trial& trial) {
     find_new_leader(trial, &deposed);
     trial.cluster.start(deposed);
     trial.cluster.wait(seconds(1));
-    const ExchangePtr late = abandoned.send(route_of<EndTxn>(trial, transaction), commit);
+    const ExchangePtr late = abandoned.send(route_of<EndTxnRequest>(trial, transaction), commit);
     trial.talk.expect(abandoned.await(*late, Conversation::PATIENCE) && !late->body.ok(),
                       "an EndTxn from before the leader's term loses its connection");
     end_transaction(trial, transaction, false);
@@ -166,8 +168,8 @@ void delay_a_commit_across_terms(Trial& trial) {
 // The Java client's commit can overtake all its batches.
 void commit_too_early(Trial& trial) {
     const ModelTransaction& transaction = draw_new_producer(trial, true);
-    const Route route = route_of<EndTxn>(trial, transaction);
-    const EndTxn commit{transaction.id, transaction.producer, true};
+    const Route route = route_of<EndTxnRequest>(trial, transaction);
+    const EndTxnRequest commit{{transaction.id, transaction.producer}, true};
     trial.talk.check(route, commit, {CONCURRENT_TRANSACTIONS});
     trial.talk.check(route, commit, {INVALID_TXN_STATE});
 }
@@ -176,11 +178,13 @@ void commit_too_early(Trial& trial) {
 void stall_a_commit(Trial& trial) {
     constexpr Duration STALL = milliseconds(2'300);
     ModelTransaction& transaction = draw_transaction(trial);
-    const EndTxn commit = prepare_commit(trial, transaction);
+    const EndTxnRequest commit = prepare_commit(trial, transaction);
     stall_log(trial, decisions_topic(trial), STALL);
-    const ExchangePtr exchange = trial.talk.send(route_of<EndTxn>(trial, transaction), commit);
-    const auto response = trial.talk.receive<EndTxn>(*exchange, STALL + Conversation::PATIENCE);
-    trial.talk.compare({NO_ERROR, response.next}, response);
+    const ExchangePtr exchange =
+        trial.talk.send(route_of<EndTxnRequest>(trial, transaction), commit);
+    const auto response =
+        trial.talk.receive<EndTxnRequest>(*exchange, STALL + Conversation::PATIENCE);
+    trial.talk.compare({NO_ERROR, response.producer}, response);
     end_transaction(trial, transaction, true);
 }
 
@@ -193,16 +197,18 @@ void refuse_a_marker(Trial& trial) {
     const TopicPartition partition{TRANSACTION_TOPIC, 0};
     replace_producer(trial, transaction);
     replace_producer(trial, bystander);
-    const EndTxn commit = prepare_commit(trial, transaction);
+    const EndTxnRequest commit = prepare_commit(trial, transaction);
     write_in_transaction(trial, bystander, partition);
     const TransactionalBatch drawn = draw_transactional_batch(trial, bystander, partition);
     send_while_stalled(trial, trial.native_topic(TRANSACTION_TOPIC)->topic_id, bystander,
                        drawn.request, STALL);
     note_written(trial, bystander, drawn);
     trial.cluster.wait(STALL - STALL_TIME * 3);
-    const ExchangePtr exchange = trial.talk.send(route_of<EndTxn>(trial, transaction), commit);
-    const auto response = trial.talk.receive<EndTxn>(*exchange, STALL + Conversation::PATIENCE);
-    trial.talk.compare({NO_ERROR, response.next}, response);
+    const ExchangePtr exchange =
+        trial.talk.send(route_of<EndTxnRequest>(trial, transaction), commit);
+    const auto response =
+        trial.talk.receive<EndTxnRequest>(*exchange, STALL + Conversation::PATIENCE);
+    trial.talk.compare({NO_ERROR, response.producer}, response);
     // The stalled batch has made the client open a second connection, and a producer may not return to its first.
     cut_power(trial);
     start_cluster(trial);
@@ -225,7 +231,7 @@ void time_out_across_terms(Trial& trial) {
 }
 
 // A backup waits for what was appended before it began. The commit comes during that wait.
-Result<ByteVector> back_up_during(Trial& trial, const EndTxn& commit, TopicId stalled,
+Result<ByteVector> back_up_during(Trial& trial, const EndTxnRequest& commit, TopicId stalled,
                                   ModelTransaction& bystander) {
     const TopicPartition partition{"a.2", 0};
     replace_producer(trial, bystander);
@@ -237,7 +243,7 @@ Result<ByteVector> back_up_during(Trial& trial, const EndTxn& commit, TopicId st
     trial.cluster.world().at(trial.now() + STALL_TIME * 4, [&trial, commit, stalled] {
         stall_log(trial, stalled, STALL_TIME * 4);
         trial.talk.send(
-            route_of<EndTxn>(trial, trial.model.transactions.at(commit.transactional_id)), commit);
+            route_of<EndTxnRequest>(trial, trial.model.transactions.at(commit.claim.id)), commit);
     });
     return trial.cluster.take_backup();
 }
@@ -250,7 +256,7 @@ void restore_during_a_commit(Trial& trial, Site& site) {
             end_transaction(trial, other, trial.rng.one_in(2));
     }
     const bool is_decided = trial.rng.one_in(2);
-    const EndTxn commit = prepare_commit(trial, transaction);
+    const EndTxnRequest commit = prepare_commit(trial, transaction);
     ModelTransaction bystander{"bystander"};
     const Result<ByteVector> archive =
         back_up_during(trial, commit, topic_to_stall(trial, is_decided), bystander);

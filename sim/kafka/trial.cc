@@ -59,7 +59,7 @@ std::vector<TopicPartition> Trial::all_partitions() const {
     return partitions;
 }
 
-Endpoint Trial::endpoint(std::size_t broker) const {
+BrokerAddress Trial::endpoint(std::size_t broker) const {
     return {static_cast<std::int32_t>(broker + 1), broker_name(broker, cluster.brokers().size()),
             KAFKA_PORT};
 }
@@ -70,7 +70,8 @@ const Topic* Trial::native_topic(const std::string& name) const {
 }
 
 void Trial::forget_topic_id(const std::string& name) {
-    talk.topic_ids().learn(name, {rng.between(1, 9), rng.between(1, INT64_MAX)});
+    const std::int64_t high = rng.between(1, 9);
+    talk.topic_ids().learn(name, make_uuid(high, rng.between(1, INT64_MAX)));
 }
 
 Route Trial::draw_route(const Api& api, int version_min) {
@@ -89,7 +90,7 @@ Route Trial::draw_route_to_any(const Api& api, int version_min) {
     return route;
 }
 
-std::int16_t Trial::group_error(Route route, Need need, const std::string& group) const {
+Code Trial::group_error(Route route, Need need, const std::string& group) const {
     if (route.broker != leader && model.may_name_group(route.token, need, group))
         return NOT_COORDINATOR;
     if (!model.may_use_topics_of(route.token, need, group)) return GROUP_AUTHORIZATION_FAILED;

@@ -49,7 +49,7 @@ struct Trial {
     std::vector<TopicPartition> draw_partitions();
     std::vector<TopicPartition> all_partitions() const;
 
-    Endpoint endpoint(std::size_t broker) const;
+    BrokerAddress endpoint(std::size_t broker) const;
     // From the leader's catalog. Null if it has none.
     const Topic* native_topic(const std::string& name) const;
     // The name gets an id that no topic has.
@@ -61,7 +61,7 @@ struct Trial {
     // For a request that every node serves.
     Route draw_route_to_any(const Api& api, int version_min = 0);
     // The error of a request about a group, whatever it asks.
-    std::int16_t group_error(Route route, Need need, const std::string& group) const;
+    Code group_error(Route route, Need need, const std::string& group) const;
 
     DrillCluster& cluster;
     Rng& rng;
@@ -74,7 +74,7 @@ struct Trial {
     MonoTime leads_since;
     std::map<RequestId, ExchangePtr> waiting;  // JoinGroup and SyncGroup
     std::set<RequestId> cut_off;               // those that lost their right while they waited
-    std::map<std::string, Membership> known_members;  // by id, also those that are gone
+    std::map<std::string, MemberClaim> known_members;  // by id, also those that are gone
     std::set<std::int64_t> producer_ids;
     std::uint64_t text_count = 0;
 };
@@ -83,8 +83,10 @@ Topics<std::int32_t> by_topic(const std::vector<TopicPartition>& partitions);
 
 // Without the fields that this version lacks.
 template <class Request>
-Request as_sent(const Request& request, Route route) {
-    return decode<Request>(encode(request, {route.version}), {route.version}).value_or(Request());
+Request as_sent(Request request, Route route) {
+    const TopicIds ids = invent_topic_ids(kind_of<Request>(), &request, route.version);
+    const Encoding encoding = API_OF<Request>.encoding(route.version, ids);
+    return decode<Request>(encode(request, encoding), encoding).value();
 }
 
 }  // namespace mortar::sim::kafka_wire

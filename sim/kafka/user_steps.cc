@@ -8,8 +8,7 @@ namespace mortar::sim::kafka_wire {
 
 namespace {
 
-using AlterUsers = AlterUserScramCredentials;
-using DescribeUsers = DescribeUserScramCredentials;
+using DescribeUsers = DescribeUserScramCredentialsRequest;
 
 constexpr std::array GUEST_NAMES = {"guest", "Guest", "guest2"};
 constexpr std::size_t GUEST_TOKEN = 99;
@@ -27,7 +26,7 @@ ScramName draw_guest(Trial& trial) {
     return {trial.any_of(GUEST_NAMES), trial.one_of<std::int8_t>({1, 2})};
 }
 
-std::int16_t upsertion_error(const ScramSecret& secret) {
+Code upsertion_error(const ScramSecret& secret) {
     if (secret.name.mechanism != 1 && secret.name.mechanism != 2) return UNSUPPORTED_SASL_MECHANISM;
     const bool is_acceptable = secret.iterations >= 4096 && secret.iterations <= 16384 &&
                                !secret.salt.empty() && !secret.salted_password.empty() &&
@@ -37,9 +36,9 @@ std::int16_t upsertion_error(const ScramSecret& secret) {
 
 void alter_users(Trial& trial, Route route, const AlterUsers& request) {
     auto& credentials = trial.model.credentials;
-    const std::int16_t refusal = trial.model.cluster_error(route.token, acl::ALTER);
-    std::map<std::string, std::int16_t> errors;
-    const auto note = [&](const std::string& user, std::int16_t error) {
+    const Code refusal = trial.model.cluster_error(route.token, acl::ALTER);
+    std::map<std::string, Code> errors;
+    const auto note = [&](const std::string& user, Code error) {
         if (!errors.emplace(user, error).second) errors[user] = DUPLICATE_RESOURCE;
         if (refusal != NO_ERROR) errors[user] = refusal;
     };
@@ -53,38 +52,40 @@ void alter_users(Trial& trial, Route route, const AlterUsers& request) {
     for (const ScramSecret& secret : request.upsertions) {
         if (errors[secret.name.user] == NO_ERROR) credentials[secret.name] = secret;
     }
-    auto seen = trial.talk.call(route, request);
-    std::ranges::sort(seen.results, {}, &AlterUsers::Altered::user);
-    AlterUsers::Response predicted;
+    auto seen = trial.talk.call(route, request.on_the_wire());
+    std::ranges::sort(seen.users, {}, &AlterUserScramCredentialsResponse::User::name);
+    AlterUserScramCredentialsResponse predicted;
     for (const auto& [user, error] : errors) {
-        predicted.results.push_back({user, {error}});
+        predicted.users.push_back({user, {error}});
         if (error == NO_ERROR) trial.expect_synced();
     }
     trial.talk.compare(predicted, seen);
 }
 
 void describe_users(Trial& trial, Route route, const DescribeUsers& request) {
-    std::map<std::string, DescribeUsers::Described> known;
+    std::map<std::string, DescribeUserScramCredentialsResponse::User> known;
     for (const auto& [name, secret] : trial.model.credentials) {
-        known[name.user].user = name.user;
+        known[name.user].name = name.user;
         known[name.user].credentials.push_back({name.mechanism, secret.iterations});
     }
-    std::map<std::string, DescribeUsers::Described> asked;
-    for (const auto& [user] : request.users.value_or(std::vector<DescribeUsers::Asked>())) {
-        const DescribeUsers::Described missing{user, {RESOURCE_NOT_FOUND}};
+    std::map<std::string, DescribeUserScramCredentialsResponse::User> asked;
+    for (const auto& user : request.users.value_or(std::vector<std::string>())) {
+        const DescribeUserScramCredentialsResponse::User missing{user, {RESOURCE_NOT_FOUND}};
         if (!asked.emplace(user, known.contains(user) ? known[user] : missing).second)
             asked[user] = {user, {DUPLICATE_RESOURCE}};
     }
-    DescribeUsers::Response predicted{{trial.model.cluster_error(route.token, acl::DESCRIBE)}};
+    DescribeUserScramCredentialsResponse predicted{
+        {trial.model.cluster_error(route.token, acl::DESCRIBE)}};
     for (const auto& [user, described] : asked.empty() ? known : asked) {
-        if (predicted.head.error == NO_ERROR) predicted.results.push_back(described);
+        if (predicted.status.code == NO_ERROR) predicted.users.push_back(described);
     }
     trial.talk.check(route, request, predicted);
 }
 
 // Any client may ask this.
 ExchangePtr send_as_guest(Trial& trial, std::size_t broker) {
-    return trial.talk.send({GUEST_TOKEN, broker, 4}, Metadata{std::vector<Metadata::Asked>()});
+    return trial.talk.send({GUEST_TOKEN, broker, 4},
+                           MetadataRequest{std::vector<MetadataRequest::Topic>(), false});
 }
 
 // The broker delays a refusal, and groups go on meanwhile.
@@ -132,14 +133,14 @@ void add_users(Trial& trial) {
         const std::size_t token = trial.model.tokens.size() + trial.model.revoked_tokens.size();
         const ScramSecret secret =
             draw_scram_secret(trial, {user, trial.one_of<std::int8_t>({1, 2})});
-        alter_users(trial, trial.direct(AlterUsers::API), {{}, {secret}});
+        alter_users(trial, trial.direct(api::ALTER_USER_SCRAM_CREDENTIALS), {{}, {secret}});
         trial.talk.add_token("", "User:" + secret.name.user);
         trial.talk.set_login(token, {secret});
         trial.model.tokens[token] = {};
         trial.model.users[token] = user;
     }
-    const AclBinding binding{{}, {"User:planned"}};
-    trial.talk.call(trial.direct(CreateAcls::API), CreateAcls{{binding}});
+    const AclBinding binding{{acl::TOPIC, "*"}, {"User:planned", "*", acl::ALL, acl::ALLOW}};
+    trial.talk.call(trial.direct(api::CREATE_ACLS), CreateAclsRequest{{binding}});
     trial.model.acls.bindings.insert(binding);
     TestClient owner(trial.cluster);
     for (const char* name : {"u", "planned"})
@@ -161,19 +162,19 @@ void step_alter_users(Trial& trial) {
         choices[5].salted_password.clear();
         request.upsertions.push_back(trial.any_of(choices));
     } while (trial.rng.one_in(3));
-    alter_users(trial, trial.draw_route_to_any(AlterUsers::API), request);
+    alter_users(trial, trial.draw_route_to_any(api::ALTER_USER_SCRAM_CREDENTIALS), request);
     read_back_users(trial);
 }
 
 void step_describe_users(Trial& trial) {
-    std::vector<DescribeUsers::Asked> users;
+    std::vector<std::string> users;
     while (!trial.rng.one_in(3))
-        users.push_back({trial.any_of(GUEST_NAMES)});
-    describe_users(trial, trial.draw_route_to_any(DescribeUsers::API), {users});
+        users.emplace_back(trial.any_of(GUEST_NAMES));
+    describe_users(trial, trial.draw_route_to_any(api::DESCRIBE_USER_SCRAM_CREDENTIALS), {users});
 }
 
 void read_back_users(Trial& trial) {
-    describe_users(trial, trial.direct(DescribeUsers::API), {});
+    describe_users(trial, trial.direct(api::DESCRIBE_USER_SCRAM_CREDENTIALS), {});
 }
 
 void step_log_in(Trial& trial) {
@@ -188,7 +189,7 @@ void step_log_in(Trial& trial) {
 }
 
 void step_revoke_password(Trial& trial) {
-    const Route owner = trial.direct(AlterUsers::API);
+    const Route owner = trial.direct(api::ALTER_USER_SCRAM_CREDENTIALS);
     const ScramSecret secret = draw_scram_secret(trial, draw_guest(trial));
     alter_users(trial, owner, {{}, {secret}});
     const std::size_t broker = trial.rng.below(trial.cluster.brokers().size());

@@ -2,37 +2,35 @@
 #pragma once
 
 #include "sim/base/kafka_calls.h"
-#include "sim/base/kafka_consumer_messages.h"
-#include "sim/base/kafka_messages.h"
-#include "sim/base/kafka_transaction_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
 using CallSummary = std::optional<AnyKafkaCall>;
 
-CallSummary summarize(const kafka_wire::JoinGroup& request, int version);
-CallSummary summarize(const kafka_wire::SyncGroup& request, int version);
-CallSummary summarize(const kafka_wire::Heartbeat& request, int version);
-CallSummary summarize(const kafka_wire::OffsetCommit& request, int version);
-CallSummary summarize(const kafka_wire::LeaveGroup& request, int version);
-CallSummary summarize(const kafka_wire::ConsumerGroupHeartbeat& request, int version);
-CallSummary summarize(const kafka_wire::InitProducerId& request, int version);
-CallSummary summarize(const kafka_wire::AddPartitionsToTxn& request, int version);
-CallSummary summarize(const kafka_wire::AddOffsetsToTxn& request, int version);
-CallSummary summarize(const kafka_wire::TxnOffsetCommit& request, int version);
-CallSummary summarize(const kafka_wire::EndTxn& request, int version);
-CallSummary summarize(const kafka_wire::Produce& request, int version);
+CallSummary summarize(const kafka_wire::JoinGroupRequest& request, int version);
+CallSummary summarize(const kafka_wire::SyncGroupRequest& request, int version);
+CallSummary summarize(const kafka_wire::HeartbeatRequest& request, int version);
+CallSummary summarize(const kafka_wire::OffsetCommitRequest& request, int version);
+CallSummary summarize(const kafka_wire::LeaveGroupRequest& request, int version);
+CallSummary summarize(const kafka_wire::ConsumerGroupHeartbeatRequest& request, int version);
+CallSummary summarize(const kafka_wire::InitProducerIdRequest& request, int version);
+CallSummary summarize(const kafka_wire::AddPartitionsToTxnRequest& request, int version);
+CallSummary summarize(const kafka_wire::AddOffsetsToTxnRequest& request, int version);
+CallSummary summarize(const kafka_wire::TxnOffsetCommitRequest& request, int version);
+CallSummary summarize(const kafka_wire::EndTxnRequest& request, int version);
+CallSummary summarize(const kafka_wire::ProduceRequest& request, int version);
 template <class Request>
 CallSummary summarize(const Request&, int) {
     return std::nullopt;
 }
 
 // These add what a response gives, besides its error.
-void add_result(AnyKafkaCall& call, const kafka_wire::JoinGroup::Response& response);
-void add_result(AnyKafkaCall& call, const kafka_wire::SyncGroup::Response& response);
-void add_result(AnyKafkaCall& call, const kafka_wire::ConsumerGroupHeartbeat::Response& response);
-void add_result(AnyKafkaCall& call, const kafka_wire::InitProducerId::Response& response);
-void add_result(AnyKafkaCall& call, const kafka_wire::EndTxn::Response& response);
+void add_result(AnyKafkaCall& call, const kafka_wire::JoinGroupResponse& response);
+void add_result(AnyKafkaCall& call, const kafka_wire::SyncGroupResponse& response);
+void add_result(AnyKafkaCall& call, const kafka_wire::ConsumerGroupHeartbeatResponse& response);
+void add_result(AnyKafkaCall& call, const kafka_wire::InitProducerIdResponse& response);
+void add_result(AnyKafkaCall& call, const kafka_wire::EndTxnResponse& response);
 template <class Response>
 void add_result(AnyKafkaCall&, const Response&) {}
 

@@ -24,7 +24,7 @@ void CallTap::on_read(ConnId conn, std::size_t bytes) {
     }
 }
 
-void CallTap::on_answered(AnyKafkaCall& call, BrokerTerm term, std::int16_t error) {
+void CallTap::on_answered(AnyKafkaCall& call, BrokerTerm term, kafka_wire::Code error) {
     KafkaCall& common = common_part(call);
     common.answered_at = now_();
     common.answer = ++tick_;

@@ -29,7 +29,7 @@ class CallTap {
         std::deque<std::pair<std::uint64_t, AnyKafkaCall*>> unread;  // with their ends
     };
 
-    void on_answered(AnyKafkaCall& call, BrokerTerm term, std::int16_t error);
+    void on_answered(AnyKafkaCall& call, BrokerTerm term, kafka_wire::Code error);
 
     const std::vector<std::unique_ptr<Checker>>& checkers_;
     std::function<MonoTime()> now_;

@@ -10,7 +10,7 @@
 namespace mortar::sim {
 namespace {
 
-std::set<KafkaDeletion> deleted_offsets(const kafka_wire::OffsetDelete& request) {
+std::set<KafkaDeletion> deleted_offsets(const kafka_wire::OffsetDeleteRequest& request) {
     std::set<KafkaDeletion> deletions;
     for (const auto& topic : request.topics) {
         for (const std::int32_t partition : topic.partitions)
@@ -26,13 +26,13 @@ std::uint64_t retention_limit_of(const kafka_wire::NullableString& value) {
 }
 
 // Nothing if it is unknown.
-std::optional<KafkaDeletion::Outcome> outcome_of_deletion(std::int16_t error) {
-    constexpr std::int16_t REFUSALS[] = {
-        29,  // TOPIC_AUTHORIZATION_FAILED
-        30,  // GROUP_AUTHORIZATION_FAILED
-        68,  // NON_EMPTY_GROUP
-        69,  // GROUP_ID_NOT_FOUND
-        86,  // GROUP_SUBSCRIBED_TO_TOPIC
+std::optional<KafkaDeletion::Outcome> outcome_of_deletion(kafka_wire::Code error) {
+    constexpr kafka_wire::Code REFUSALS[] = {
+        kafka_wire::TOPIC_AUTHORIZATION_FAILED,
+        kafka_wire::GROUP_AUTHORIZATION_FAILED,
+        kafka_wire::NON_EMPTY_GROUP,
+        kafka_wire::GROUP_ID_NOT_FOUND,
+        kafka_wire::GROUP_SUBSCRIBED_TO_TOPIC,
     };
     if (error == kafka_wire::NO_ERROR) return KafkaDeletion::Outcome::DONE;
     if (std::ranges::count(REFUSALS, error) > 0) return KafkaDeletion::Outcome::REFUSED;
@@ -80,14 +80,15 @@ std::size_t native_payload_bytes(const kafka_wire::Record& record) {
     return bytes;
 }
 
-KafkaOffset offset_of(const kafka_wire::OffsetCommit& request, const std::string& topic,
-                      const kafka_wire::OffsetCommit::Partition& partition) {
-    return {request.member.group, topic, partition.index, partition.offset,
+KafkaOffset offset_of(const kafka_wire::OffsetCommitRequest& request, const std::string& topic,
+                      const kafka_wire::OffsetCommitRequest::Partition& partition) {
+    return {request.claim.group, topic, partition.index, partition.offset,
             partition.metadata.value_or("")};
 }
 
 // Moves them out of their batches. False for an empty batch, at which some clients stall.
-bool take_records(KafkaFetched& fetched, const std::vector<kafka_wire::Fetch::Aborted>& aborted) {
+bool take_records(KafkaFetched& fetched,
+                  const std::vector<kafka_wire::FetchResponse::AbortedTransaction>& aborted) {
     kafka_wire::BatchFilter filter(aborted);
     for (kafka_wire::Batch& batch : fetched.batches) {
         if (batch.records.empty() || batch.records.back().offset >= batch.end_offset) return false;
@@ -127,32 +128,32 @@ void KafkaTap::on_request(ConnId conn, Connection& connection, ByteSpan frame) {
     if (const std::uint16_t client_id_bytes = reader.u16(); client_id_bytes != UINT16_MAX)
         (void)reader.bytes(client_id_bytes);
     const ByteSpan body = reader.rest();
-    connection.awaits_bare_token = api_key == kafka_wire::SaslHandshake::API.key && version == 0;
+    connection.awaits_bare_token = api_key == kafka_wire::api::SASL_HANDSHAKE.key && version == 0;
     // Until its acks are known.
-    pending.may_stay_unanswered = api_key == kafka_wire::Produce::API.key;
-    watch<kafka_wire::Produce>(pending, version, body);
-    watch<kafka_wire::Fetch>(pending, version, body);
-    watch<kafka_wire::ListOffsets>(pending, version, body);
-    watch<kafka_wire::JoinGroup>(pending, version, body);
-    watch<kafka_wire::SyncGroup>(pending, version, body);
-    watch<kafka_wire::Heartbeat>(pending, version, body);
-    watch<kafka_wire::LeaveGroup>(pending, version, body);
-    watch<kafka_wire::ConsumerGroupHeartbeat>(pending, version, body);
-    watch<kafka_wire::OffsetCommit>(pending, version, body);
-    watch<kafka_wire::OffsetFetch>(pending, version, body);
-    watch<kafka_wire::OffsetDelete>(pending, version, body);
-    watch<kafka_wire::DeleteGroups>(pending, version, body);
-    watch<kafka_wire::Metadata>(pending, version, body);
-    watch<kafka_wire::CreateTopics>(pending, version, body);
-    watch<kafka_wire::AlterConfigs>(pending, version, body);
-    watch<kafka_wire::IncrementalAlterConfigs>(pending, version, body);
-    watch<kafka_wire::DeleteRecords>(pending, version, body);
-    watch<kafka_wire::DeleteTopics>(pending, version, body);
-    watch<kafka_wire::InitProducerId>(pending, version, body);
-    watch<kafka_wire::AddPartitionsToTxn>(pending, version, body);
-    watch<kafka_wire::AddOffsetsToTxn>(pending, version, body);
-    watch<kafka_wire::TxnOffsetCommit>(pending, version, body);
-    watch<kafka_wire::EndTxn>(pending, version, body);
+    pending.may_stay_unanswered = api_key == kafka_wire::api::PRODUCE.key;
+    watch<kafka_wire::ProduceRequest>(pending, version, body);
+    watch<kafka_wire::FetchRequest>(pending, version, body);
+    watch<kafka_wire::ListOffsetsRequest>(pending, version, body);
+    watch<kafka_wire::JoinGroupRequest>(pending, version, body);
+    watch<kafka_wire::SyncGroupRequest>(pending, version, body);
+    watch<kafka_wire::HeartbeatRequest>(pending, version, body);
+    watch<kafka_wire::LeaveGroupRequest>(pending, version, body);
+    watch<kafka_wire::ConsumerGroupHeartbeatRequest>(pending, version, body);
+    watch<kafka_wire::OffsetCommitRequest>(pending, version, body);
+    watch<kafka_wire::OffsetFetchRequest>(pending, version, body);
+    watch<kafka_wire::OffsetDeleteRequest>(pending, version, body);
+    watch<kafka_wire::DeleteGroupsRequest>(pending, version, body);
+    watch<kafka_wire::MetadataRequest>(pending, version, body);
+    watch<kafka_wire::CreateTopicsRequest>(pending, version, body);
+    watch<kafka_wire::AlterConfigsRequest>(pending, version, body);
+    watch<kafka_wire::IncrementalAlterConfigsRequest>(pending, version, body);
+    watch<kafka_wire::DeleteRecordsRequest>(pending, version, body);
+    watch<kafka_wire::DeleteTopicsRequest>(pending, version, body);
+    watch<kafka_wire::InitProducerIdRequest>(pending, version, body);
+    watch<kafka_wire::AddPartitionsToTxnRequest>(pending, version, body);
+    watch<kafka_wire::AddOffsetsToTxnRequest>(pending, version, body);
+    watch<kafka_wire::TxnOffsetCommitRequest>(pending, version, body);
+    watch<kafka_wire::EndTxnRequest>(pending, version, body);
     look_at_deleted_topics();
 }
 
@@ -179,7 +180,7 @@ void KafkaTap::on_response(ConnId conn, Connection& connection, ByteSpan frame) 
 
 template <class Request>
 void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
-    constexpr kafka_wire::Api API = Request::API;
+    constexpr kafka_wire::Api API = kafka_wire::API_OF<Request>;
     if (pending.api_key != API.key || version < API.version_min || version > API.version_max)
         return;
     const kafka_wire::Encoding encoding = API.encoding(version, topic_ids_);
@@ -189,44 +190,50 @@ void KafkaTap::watch(Pending& pending, int version, ByteSpan body) {
         pending.conn, connections_[pending.conn].request_bytes, summarize(*request, version));
     pending.on_response = [this, encoding, call, sent = on_sent(pending, *request)](
                               KafkaTicks ticks, ByteSpan bytes) {
-        const auto response = kafka_wire::decode<typename Request::Response>(bytes, encoding);
+        const auto response = kafka_wire::decode<kafka_wire::ResponseTo<Request>>(bytes, encoding);
         if (response && call != nullptr) calls_.on_answered(*call, responder_, *response);
         return response && on_answered(ticks, sent, *response);
     };
 }
 
-template <class Resources>
-void KafkaTap::allow_limits(const Resources& resources) {
-    for (const auto& resource : resources) {
-        wire::Manage limits{wire::ManageAction::ALTER, UINT8_MAX};
-        for (const auto& setting : resource.settings) {
-            if (setting.name == "retention.ms")
-                limits.policy.max_age_ms = retention_limit_of(setting.value);
-            if (setting.name == "retention.bytes")
-                limits.policy.max_bytes = retention_limit_of(setting.value);
-        }
-        if (limits.policy.max_age_ms > 0 || limits.policy.max_bytes > 0)
-            allow_trims(resource.name, limits);
+void KafkaTap::allow_limits(const std::string& topic,
+                            const std::vector<kafka_wire::ConfigChange>& settings) {
+    wire::Manage limits{wire::ManageAction::ALTER, UINT8_MAX};
+    for (const auto& setting : settings) {
+        if (setting.name == "retention.ms")
+            limits.policy.max_age_ms = retention_limit_of(setting.value);
+        if (setting.name == "retention.bytes")
+            limits.policy.max_bytes = retention_limit_of(setting.value);
     }
+    if (limits.policy.max_age_ms > 0 || limits.policy.max_bytes > 0) allow_trims(topic, limits);
 }
 
-kafka_wire::CreateTopics KafkaTap::on_sent(Pending&, const kafka_wire::CreateTopics& request) {
-    if (!request.only_validates) allow_limits(request.topics);
+kafka_wire::CreateTopicsRequest KafkaTap::on_sent(Pending&,
+                                                  const kafka_wire::CreateTopicsRequest& request) {
+    for (const auto& topic : request.topics) {
+        if (!request.validate_only) allow_limits(topic.name, topic.configs);
+    }
     return request;
 }
 
-kafka_wire::AlterConfigs KafkaTap::on_sent(Pending&, const kafka_wire::AlterConfigs& request) {
-    if (!request.only_validates) allow_limits(request.resources);
+kafka_wire::AlterConfigsRequest KafkaTap::on_sent(Pending&,
+                                                  const kafka_wire::AlterConfigsRequest& request) {
+    for (const auto& resource : request.resources) {
+        if (!request.validate_only) allow_limits(resource.name, resource.changes);
+    }
     return request;
 }
 
-kafka_wire::IncrementalAlterConfigs KafkaTap::on_sent(
-    Pending&, const kafka_wire::IncrementalAlterConfigs& request) {
-    if (!request.only_validates) allow_limits(request.resources);
+kafka_wire::IncrementalAlterConfigsRequest KafkaTap::on_sent(
+    Pending&, const kafka_wire::IncrementalAlterConfigsRequest& request) {
+    for (const auto& resource : request.resources) {
+        if (!request.validate_only) allow_limits(resource.name, resource.changes);
+    }
     return request;
 }
 
-kafka_wire::DeleteRecords KafkaTap::on_sent(Pending&, const kafka_wire::DeleteRecords& request) {
+kafka_wire::DeleteRecordsRequest KafkaTap::on_sent(
+    Pending&, const kafka_wire::DeleteRecordsRequest& request) {
     for (const auto& topic : request.topics) {
         for (std::size_t i = 0; i < topic.partitions.size(); ++i)
             allow_trims(topic.name, {wire::ManageAction::PURGE, 0, {.drops_unsettled = true}});
@@ -234,16 +241,17 @@ kafka_wire::DeleteRecords KafkaTap::on_sent(Pending&, const kafka_wire::DeleteRe
     return request;
 }
 
-kafka_wire::DeleteTopics KafkaTap::on_sent(Pending&, const kafka_wire::DeleteTopics& request) {
+kafka_wire::DeleteTopicsRequest KafkaTap::on_sent(Pending&,
+                                                  const kafka_wire::DeleteTopicsRequest& request) {
     for (const std::string& name : request.names)
         allow_deletion(name);
     for (const auto& [name, id] : request.topics)
-        allow_deletion(name.empty() ? topic_ids_.name_of(id) : name);
+        allow_deletion(name.value_or("").empty() ? topic_ids_.name_of(id) : *name);
     return request;
 }
 
-kafka_wire::DeleteGroups KafkaTap::on_sent(Pending& pending,
-                                           const kafka_wire::DeleteGroups& request) {
+kafka_wire::DeleteGroupsRequest KafkaTap::on_sent(Pending& pending,
+                                                  const kafka_wire::DeleteGroupsRequest& request) {
     std::set<KafkaDeletion> deletions;
     for (const std::string& group : request.groups)
         deletions.insert({group});
@@ -251,27 +259,27 @@ kafka_wire::DeleteGroups KafkaTap::on_sent(Pending& pending,
     return request;
 }
 
-kafka_wire::OffsetDelete KafkaTap::on_sent(Pending& pending,
-                                           const kafka_wire::OffsetDelete& request) {
+kafka_wire::OffsetDeleteRequest KafkaTap::on_sent(Pending& pending,
+                                                  const kafka_wire::OffsetDeleteRequest& request) {
     on_deletions_sent(pending, deleted_offsets(request));
     return request;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroups&,
-                           const kafka_wire::DeleteGroups::Response& response) {
-    std::multimap<KafkaDeletion, std::int16_t> results;
-    for (const auto& [group, error] : response.groups)
-        results.emplace(KafkaDeletion{group}, error);
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroupsRequest&,
+                           const kafka_wire::DeleteGroupsResponse& response) {
+    std::multimap<KafkaDeletion, kafka_wire::Code> results;
+    for (const auto& [group, status] : response.groups)
+        results.emplace(KafkaDeletion{group}, status.code);
     on_deletions_answered(ticks, results);
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& request,
-                           const kafka_wire::OffsetDelete::Response& response) {
-    std::multimap<KafkaDeletion, std::int16_t> results;
-    if (response.error != kafka_wire::NO_ERROR) {
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetDeleteRequest& request,
+                           const kafka_wire::OffsetDeleteResponse& response) {
+    std::multimap<KafkaDeletion, kafka_wire::Code> results;
+    if (response.code != kafka_wire::NO_ERROR) {
         for (const KafkaDeletion& deletion : deleted_offsets(request))
-            results.emplace(deletion, response.error);
+            results.emplace(deletion, response.code);
     }
     for (const auto& topic : response.topics) {
         for (const auto& [index, error] : topic.partitions)
@@ -281,18 +289,18 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& req
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::Metadata&,
-                           const kafka_wire::Metadata::Response& response) {
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::MetadataRequest&,
+                           const kafka_wire::MetadataResponse& response) {
     for (const auto& topic : response.topics) {
-        if (topic.error == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name, topic.id);
+        if (topic.code == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name.value_or(""), topic.id);
     }
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::CreateTopics&,
-                           const kafka_wire::CreateTopics::Response& response) {
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::CreateTopicsRequest&,
+                           const kafka_wire::CreateTopicsResponse& response) {
     for (const auto& topic : response.topics) {
-        if (topic.error == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name, topic.id);
+        if (topic.status.code == kafka_wire::NO_ERROR) topic_ids_.learn(topic.name, topic.id);
     }
     return true;
 }
@@ -309,8 +317,8 @@ void KafkaTap::on_deletions_sent(const Pending& pending, const std::set<KafkaDel
             [&](KafkaChecker& checker) { checker.on_deletion_sent(pending.tick, deletion); });
 }
 
-void KafkaTap::on_deletions_answered(KafkaTicks ticks,
-                                     const std::multimap<KafkaDeletion, std::int16_t>& results) {
+void KafkaTap::on_deletions_answered(
+    KafkaTicks ticks, const std::multimap<KafkaDeletion, kafka_wire::Code>& results) {
     for (const auto& result : results) {
         const auto outcome = outcome_of_deletion(result.second);
         if (!outcome || results.count(result.first) != 1) continue;
@@ -335,13 +343,13 @@ void KafkaTap::allow_deletion(const std::string& topic) {
 }
 
 std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
-                                                   const kafka_wire::Produce& request) {
+                                                   const kafka_wire::ProduceRequest& request) {
     pending.may_stay_unanswered = request.acks == 0;
     if (request.transactional_id) has_transactions_ = true;
     std::vector<SentBatch> sent;
     for (const auto& topic : request.topics) {
-        for (const kafka_wire::Produce::Partition& partition : topic.partitions) {
-            auto batches = kafka_wire::decode_batches(partition.batches);
+        for (const kafka_wire::ProduceRequest::Partition& partition : topic.partitions) {
+            auto batches = kafka_wire::decode_batches(partition.records);
             if (!batches) continue;
             for (const kafka_wire::Batch& batch : *batches)
                 tell_kafka([&](KafkaChecker& checker) { checker.on_batch_sent(batch); });
@@ -354,11 +362,11 @@ std::vector<KafkaTap::SentBatch> KafkaTap::on_sent(Pending& pending,
 }
 
 // A request in a session leaves out the partitions whose offsets have not changed.
-KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch& request) {
+KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::FetchRequest& request) {
     FetchOffsets& offsets = connections_[pending.conn].session_offsets;
     if (request.session_epoch <= 0) offsets.clear();
     for (const auto& topic : request.topics) {
-        for (const kafka_wire::Fetch::Partition& partition : topic.partitions) {
+        for (const kafka_wire::FetchRequest::Partition& partition : topic.partitions) {
             offsets[{topic.name, partition.index}] = partition;
             if (only_entry(request.topics, topic.name, partition.index) == nullptr)
                 offsets.erase({topic.name, partition.index});
@@ -375,15 +383,16 @@ KafkaTap::SentFetch KafkaTap::on_sent(Pending& pending, const kafka_wire::Fetch&
             request.rack};
 }
 
-kafka_wire::SyncGroup KafkaTap::on_sent(Pending&, const kafka_wire::SyncGroup& request) {
+kafka_wire::SyncGroupRequest KafkaTap::on_sent(Pending&,
+                                               const kafka_wire::SyncGroupRequest& request) {
     tell_kafka([&](KafkaChecker& checker) { checker.on_sync_sent(request); });
     return request;
 }
 
-kafka_wire::OffsetCommit KafkaTap::on_sent(Pending& pending,
-                                           const kafka_wire::OffsetCommit& request) {
+kafka_wire::OffsetCommitRequest KafkaTap::on_sent(Pending& pending,
+                                                  const kafka_wire::OffsetCommitRequest& request) {
     for (const auto& topic : request.topics) {
-        for (const kafka_wire::OffsetCommit::Partition& partition : topic.partitions) {
+        for (const kafka_wire::OffsetCommitRequest::Partition& partition : topic.partitions) {
             const KafkaOffset offset = offset_of(request, topic.name, partition);
             tell_kafka(
                 [&](KafkaChecker& checker) { checker.on_commit_sent(pending.tick, offset); });
@@ -393,23 +402,23 @@ kafka_wire::OffsetCommit KafkaTap::on_sent(Pending& pending,
 }
 
 bool KafkaTap::on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
-                           const kafka_wire::Produce::Response& response) {
+                           const kafka_wire::ProduceResponse& response) {
     for (const SentBatch& each : sent) {
         const auto* stored = only_entry(response.topics, each.topic, each.partition);
         if (stored == nullptr) continue;
-        if (stored->error != kafka_wire::NO_ERROR) {
+        if (stored->status.code != kafka_wire::NO_ERROR) {
             if (const auto log = log_of(each.topic, each.partition)) {
-                const KafkaBatchError error{each.conn,    *log,   stored->error,
+                const KafkaBatchError error{each.conn,    *log,   stored->status.code,
                                             each.sent_at, now_(), each.timeout};
                 tell_kafka(
                     [&](KafkaChecker& checker) { checker.on_batch_error(each.batch, error); });
             }
             continue;
         }
-        if (stored->base_offset < 0) return false;
+        if (stored->offset < 0) return false;
         acked_records_ += each.batch.count();
         if (const auto log = log_of(each.topic, each.partition))
-            on_batch_ok(ticks, *log, each.batch, stored->base_offset);
+            on_batch_ok(ticks, *log, each.batch, stored->offset);
     }
     return true;
 }
@@ -433,11 +442,11 @@ void KafkaTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire:
 }
 
 bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
-                           const kafka_wire::Fetch::Response& response) {
+                           const kafka_wire::FetchResponse& response) {
     const bool names_any_epoch = std::ranges::any_of(
         sent.offsets, [](const auto& each) { return each.second.leader_epoch >= 0; });
     for (const auto& topic : response.topics) {
-        for (const kafka_wire::Fetch::Fetched& result : topic.partitions) {
+        for (const kafka_wire::FetchResponse::Partition& result : topic.partitions) {
             const auto asked = sent.offsets.find({topic.name, result.index});
             const std::optional<PartitionKey> log = log_of(topic.name, result.index);
             if (asked == sent.offsets.end() || !log) continue;
@@ -454,28 +463,28 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
                                           .last_fetched_epoch = asked->second.last_fetched_epoch,
                                           .names_any_epoch = names_any_epoch};
             tell_kafka([&](KafkaChecker& checker) { checker.on_fetch_answered(ticks, answer); });
-            if (result.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
+            if (result.code == kafka_wire::OFFSET_OUT_OF_RANGE) {
                 tell_kafka([&](KafkaChecker& checker) {
                     checker.on_out_of_range(ticks, *log, asked->second.offset);
                 });
             }
-            if (result.error != kafka_wire::NO_ERROR) continue;
+            if (result.code != kafka_wire::NO_ERROR) continue;
             if (result.preferred_replica >= 0 && result.batches.empty()) continue;
             auto batches = kafka_wire::decode_batches(result.batches);
-            if (!batches || result.high_watermark < 0) return false;
+            if (!batches || result.end < 0) return false;
             KafkaFetched fetched{*log,
                                  asked->second.offset,
-                                 result.high_watermark,
-                                 result.last_stable_offset,
+                                 result.end,
+                                 result.stable_end,
                                  sent.version,
                                  std::min(sent.bytes_max, asked->second.bytes_max),
                                  {},
                                  std::move(*batches),
-                                 result.start_offset,
+                                 result.log_start,
                                  sent.reads_committed,
                                  sent.sent_at};
             if (!take_records(fetched, result.aborted)) return false;
-            const Sequence last(static_cast<std::uint64_t>(result.high_watermark));
+            const Sequence last(static_cast<std::uint64_t>(result.end));
             tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
             tell_kafka([&](KafkaChecker& checker) { checker.on_fetched(ticks, fetched); });
         }
@@ -483,14 +492,14 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const SentFetch& sent,
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& request,
-                           const kafka_wire::ListOffsets::Response& response) {
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsetsRequest& request,
+                           const kafka_wire::ListOffsetsResponse& response) {
     for (const auto& topic : response.topics) {
-        for (const kafka_wire::ListOffsets::Listed& listed : topic.partitions) {
+        for (const kafka_wire::Position& listed : topic.partitions) {
             const auto* asked = only_entry(request.topics, topic.name, listed.index);
             const std::optional<PartitionKey> log = log_of(topic.name, listed.index);
-            if (asked == nullptr || !log || listed.error != kafka_wire::NO_ERROR) continue;
-            if (asked->time == kafka_wire::LATEST_TIME) {
+            if (asked == nullptr || !log || listed.code != kafka_wire::NO_ERROR) continue;
+            if (asked->position == kafka_wire::LATEST_TIME) {
                 if (listed.offset < 0) return false;
                 const Sequence last(static_cast<std::uint64_t>(listed.offset));
                 tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
@@ -498,10 +507,10 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& requ
             const bool stops_at_stable =
                 has_transactions_ && request.isolation_level == kafka_wire::READ_COMMITTED;
             tell_kafka([&](KafkaChecker& checker) {
-                if (stops_at_stable && asked->time == kafka_wire::LATEST_TIME) {
+                if (stops_at_stable && asked->position == kafka_wire::LATEST_TIME) {
                     checker.on_stable_offset_listed(ticks, *log, listed.offset);
                 } else if (!stops_at_stable || listed.offset >= 0) {
-                    checker.on_offset_listed(ticks, *log, asked->time, listed.offset);
+                    checker.on_offset_listed(ticks, *log, asked->position, listed.offset);
                 }
             });
         }
@@ -509,51 +518,49 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& requ
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::JoinGroup& request,
-                           const kafka_wire::JoinGroup::Response& response) {
-    if (response.error != kafka_wire::NO_ERROR) return true;
+bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::JoinGroupRequest& request,
+                           const kafka_wire::JoinGroupResponse& response) {
+    if (response.code != kafka_wire::NO_ERROR) return true;
+    tell_kafka(
+        [&](KafkaChecker& checker) { checker.on_joined(request.group, response.generation); });
+    return true;
+}
+
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::SyncGroupRequest& request,
+                           const kafka_wire::SyncGroupResponse& response) {
+    if (response.code != kafka_wire::NO_ERROR) return true;
     tell_kafka([&](KafkaChecker& checker) {
-        checker.on_joined(request.member.group, response.generation);
+        checker.on_synced(ticks, request.claim, response.assignment);
     });
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::SyncGroup& request,
-                           const kafka_wire::SyncGroup::Response& response) {
-    if (response.head.error != kafka_wire::NO_ERROR) return true;
-    tell_kafka([&](KafkaChecker& checker) {
-        checker.on_synced(ticks, request.member, response.assignment);
-    });
-    return true;
-}
-
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommit& request,
-                           const kafka_wire::OffsetCommit::Response& response) {
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommitRequest& request,
+                           const kafka_wire::OffsetCommitResponse& response) {
     for (const auto& topic : response.topics) {
-        for (const kafka_wire::OffsetCommit::Committed& result : topic.partitions) {
+        for (const kafka_wire::PartitionCode& result : topic.partitions) {
             const auto* asked = only_entry(request.topics, topic.name, result.index);
             if (asked == nullptr) continue;
             tell_kafka([&](KafkaChecker& checker) {
                 checker.on_commit_answered(ticks, offset_of(request, topic.name, *asked),
-                                           request.member.generation, result.error);
+                                           request.claim.generation, result.code);
             });
         }
     }
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& request,
-                           const kafka_wire::OffsetFetch::Response& response) {
-    for (const kafka_wire::OffsetFetch::Group& group : response.groups) {
-        if (group.error != kafka_wire::NO_ERROR) continue;
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetchRequest& request,
+                           const kafka_wire::OffsetFetchResponse& response) {
+    for (const kafka_wire::OffsetFetchResponse::Group& group : response.groups) {
+        if (group.code != kafka_wire::NO_ERROR) continue;
         // Versions without batches do not repeat the name.
-        const std::string& name =
-            request.groups.size() == 1 ? request.groups[0].group : group.group;
+        const std::string& name = request.groups.size() == 1 ? request.groups[0].name : group.name;
         for (const auto& topic : group.topics) {
-            for (const kafka_wire::OffsetFetch::Committed& result : topic.partitions) {
-                if (result.error != kafka_wire::NO_ERROR || topic.name.empty()) continue;
+            for (const kafka_wire::OffsetFetchResponse::Partition& result : topic.partitions) {
+                if (result.code != kafka_wire::NO_ERROR || topic.name.empty()) continue;
                 const KafkaOffset offset{name, topic.name, result.index, result.offset,
-                                         result.metadata.value_or("")};
+                                         result.metadata};
                 tell_kafka(
                     [&](KafkaChecker& checker) { checker.on_offset_fetched(ticks, offset); });
             }
@@ -562,35 +569,36 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& requ
     return true;
 }
 
-kafka_wire::TxnOffsetCommit KafkaTap::on_sent(Pending& pending,
-                                              const kafka_wire::TxnOffsetCommit& request) {
+kafka_wire::TxnOffsetCommitRequest KafkaTap::on_sent(
+    Pending& pending, const kafka_wire::TxnOffsetCommitRequest& request) {
     transactions_.on_offsets_sent(pending.tick, request);
     return request;
 }
 
-kafka_wire::EndTxn KafkaTap::on_sent(Pending& pending, const kafka_wire::EndTxn& request) {
+kafka_wire::EndTxnRequest KafkaTap::on_sent(Pending& pending,
+                                            const kafka_wire::EndTxnRequest& request) {
     transactions_.on_end_sent(pending.tick, request);
     return request;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
-                           const kafka_wire::InitProducerId::Response& response) {
-    if (response.error == kafka_wire::NO_ERROR)
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::InitProducerIdRequest& request,
+                           const kafka_wire::InitProducerIdResponse& response) {
+    if (response.code == kafka_wire::NO_ERROR)
         transactions_.on_initialized(ticks, request,
                                      {response.producer_id, response.producer_epoch});
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommit& request,
-                           const kafka_wire::TxnOffsetCommit::Response& response) {
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommitRequest& request,
+                           const kafka_wire::TxnOffsetCommitResponse& response) {
     transactions_.on_offsets_answered(ticks, request, response);
     return true;
 }
 
-bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::EndTxn& request,
-                           const kafka_wire::EndTxn::Response& response) {
-    if (response.error == kafka_wire::NO_ERROR)
-        transactions_.on_ended(ticks, request, response.next);
+bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::EndTxnRequest& request,
+                           const kafka_wire::EndTxnResponse& response) {
+    if (response.code == kafka_wire::NO_ERROR)
+        transactions_.on_ended(ticks, request, response.producer);
     return true;
 }
 

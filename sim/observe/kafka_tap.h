@@ -6,7 +6,7 @@
 #include <deque>
 
 #include "sim/base/kafka_checker.h"
-#include "sim/base/kafka_topic_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/observe/call_tap.h"
 #include "sim/observe/transaction_tap.h"
 
@@ -39,7 +39,7 @@ class KafkaTap {
         OnResponse on_response = nullptr;
     };
     using FetchOffsets = std::map<std::pair<std::string, std::int32_t>,
-                                  kafka_wire::Fetch::Partition>;  // by topic and partition
+                                  kafka_wire::FetchRequest::Partition>;  // by topic and partition
     struct Connection {
         ByteVector from_client;
         ByteVector from_broker;
@@ -71,32 +71,40 @@ class KafkaTap {
     // If the body is such a request, tells of it and prepares for its response.
     template <class Request>
     void watch(Pending& pending, int version, ByteSpan body);
-    template <class Resources>
-    void allow_limits(const Resources& resources);
+    void allow_limits(const std::string& topic,
+                      const std::vector<kafka_wire::ConfigChange>& settings);
     void allow_trims(const std::string& topic, const wire::Manage& request);
     void allow_deletion(const std::string& topic);
     void on_deletions_sent(const Pending& pending, const std::set<KafkaDeletion>& deletions);
     // results: the error code of each entry of the response.
     void on_deletions_answered(KafkaTicks ticks,
-                               const std::multimap<KafkaDeletion, std::int16_t>& results);
+                               const std::multimap<KafkaDeletion, kafka_wire::Code>& results);
     void look_at_deleted_topics();
 
     // Each returns what the handler of the response needs.
-    std::vector<SentBatch> on_sent(Pending& pending, const kafka_wire::Produce& request);
-    kafka_wire::SyncGroup on_sent(Pending& pending, const kafka_wire::SyncGroup& request);
-    kafka_wire::OffsetCommit on_sent(Pending& pending, const kafka_wire::OffsetCommit& request);
-    kafka_wire::CreateTopics on_sent(Pending& pending, const kafka_wire::CreateTopics& request);
-    kafka_wire::AlterConfigs on_sent(Pending& pending, const kafka_wire::AlterConfigs& request);
-    kafka_wire::IncrementalAlterConfigs on_sent(Pending& pending,
-                                                const kafka_wire::IncrementalAlterConfigs& request);
-    kafka_wire::DeleteRecords on_sent(Pending& pending, const kafka_wire::DeleteRecords& request);
-    kafka_wire::DeleteTopics on_sent(Pending& pending, const kafka_wire::DeleteTopics& request);
-    kafka_wire::DeleteGroups on_sent(Pending& pending, const kafka_wire::DeleteGroups& request);
-    kafka_wire::OffsetDelete on_sent(Pending& pending, const kafka_wire::OffsetDelete& request);
-    kafka_wire::TxnOffsetCommit on_sent(Pending& pending,
-                                        const kafka_wire::TxnOffsetCommit& request);
-    kafka_wire::EndTxn on_sent(Pending& pending, const kafka_wire::EndTxn& request);
-    SentFetch on_sent(Pending& pending, const kafka_wire::Fetch& request);
+    std::vector<SentBatch> on_sent(Pending& pending, const kafka_wire::ProduceRequest& request);
+    kafka_wire::SyncGroupRequest on_sent(Pending& pending,
+                                         const kafka_wire::SyncGroupRequest& request);
+    kafka_wire::OffsetCommitRequest on_sent(Pending& pending,
+                                            const kafka_wire::OffsetCommitRequest& request);
+    kafka_wire::CreateTopicsRequest on_sent(Pending& pending,
+                                            const kafka_wire::CreateTopicsRequest& request);
+    kafka_wire::AlterConfigsRequest on_sent(Pending& pending,
+                                            const kafka_wire::AlterConfigsRequest& request);
+    kafka_wire::IncrementalAlterConfigsRequest on_sent(
+        Pending& pending, const kafka_wire::IncrementalAlterConfigsRequest& request);
+    kafka_wire::DeleteRecordsRequest on_sent(Pending& pending,
+                                             const kafka_wire::DeleteRecordsRequest& request);
+    kafka_wire::DeleteTopicsRequest on_sent(Pending& pending,
+                                            const kafka_wire::DeleteTopicsRequest& request);
+    kafka_wire::DeleteGroupsRequest on_sent(Pending& pending,
+                                            const kafka_wire::DeleteGroupsRequest& request);
+    kafka_wire::OffsetDeleteRequest on_sent(Pending& pending,
+                                            const kafka_wire::OffsetDeleteRequest& request);
+    kafka_wire::TxnOffsetCommitRequest on_sent(Pending& pending,
+                                               const kafka_wire::TxnOffsetCommitRequest& request);
+    kafka_wire::EndTxnRequest on_sent(Pending& pending, const kafka_wire::EndTxnRequest& request);
+    SentFetch on_sent(Pending& pending, const kafka_wire::FetchRequest& request);
     template <class Request>
     Request on_sent(Pending&, const Request& request) {
         return request;
@@ -104,35 +112,35 @@ class KafkaTap {
 
     // Each returns false if the response does not fit its request.
     bool on_answered(KafkaTicks ticks, const std::vector<SentBatch>& sent,
-                     const kafka_wire::Produce::Response& response);
+                     const kafka_wire::ProduceResponse& response);
     bool on_answered(KafkaTicks ticks, const SentFetch& sent,
-                     const kafka_wire::Fetch::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::ListOffsets& request,
-                     const kafka_wire::ListOffsets::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::JoinGroup& request,
-                     const kafka_wire::JoinGroup::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::SyncGroup& request,
-                     const kafka_wire::SyncGroup::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommit& request,
-                     const kafka_wire::OffsetCommit::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetch& request,
-                     const kafka_wire::OffsetFetch::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::Metadata& request,
-                     const kafka_wire::Metadata::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::CreateTopics& request,
-                     const kafka_wire::CreateTopics::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroups& request,
-                     const kafka_wire::DeleteGroups::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetDelete& request,
-                     const kafka_wire::OffsetDelete::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
-                     const kafka_wire::InitProducerId::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommit& request,
-                     const kafka_wire::TxnOffsetCommit::Response& response);
-    bool on_answered(KafkaTicks ticks, const kafka_wire::EndTxn& request,
-                     const kafka_wire::EndTxn::Response& response);
+                     const kafka_wire::FetchResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::ListOffsetsRequest& request,
+                     const kafka_wire::ListOffsetsResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::JoinGroupRequest& request,
+                     const kafka_wire::JoinGroupResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::SyncGroupRequest& request,
+                     const kafka_wire::SyncGroupResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetCommitRequest& request,
+                     const kafka_wire::OffsetCommitResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetFetchRequest& request,
+                     const kafka_wire::OffsetFetchResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::MetadataRequest& request,
+                     const kafka_wire::MetadataResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::CreateTopicsRequest& request,
+                     const kafka_wire::CreateTopicsResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::DeleteGroupsRequest& request,
+                     const kafka_wire::DeleteGroupsResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::OffsetDeleteRequest& request,
+                     const kafka_wire::OffsetDeleteResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::InitProducerIdRequest& request,
+                     const kafka_wire::InitProducerIdResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommitRequest& request,
+                     const kafka_wire::TxnOffsetCommitResponse& response);
+    bool on_answered(KafkaTicks ticks, const kafka_wire::EndTxnRequest& request,
+                     const kafka_wire::EndTxnResponse& response);
     template <class Request>
-    bool on_answered(KafkaTicks, const Request&, const typename Request::Response&) {
+    bool on_answered(KafkaTicks, const Request&, const kafka_wire::ResponseTo<Request>&) {
         return true;
     }
     void on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,

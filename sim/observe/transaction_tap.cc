@@ -2,11 +2,13 @@
 
 namespace mortar::sim {
 
-void TransactionTap::on_initialized(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
-                                    kafka_wire::ProducerEpoch given) {
+void TransactionTap::on_initialized(KafkaTicks ticks,
+                                    const kafka_wire::InitProducerIdRequest& request,
+                                    kafka_wire::Producer given) {
     if (!request.transactional_id) return;
     tell_kafka_checkers(checkers_, [&](KafkaChecker& checker) {
-        checker.on_epoch_given(ticks, *request.transactional_id, request.previous, given);
+        checker.on_epoch_given(ticks, *request.transactional_id,
+                               {request.producer_id, request.producer_epoch}, given);
     });
 }
 
@@ -22,10 +24,10 @@ void TransactionTap::on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka
 }
 
 void TransactionTap::on_offsets_sent(std::uint64_t tick,
-                                     const kafka_wire::TxnOffsetCommit& request) {
-    Tracked& transaction = transaction_at(request.producer, tick);
-    for (const auto& [topic, partitions] : request.topics) {
-        for (const auto& [index, offset, metadata] : partitions) {
+                                     const kafka_wire::TxnOffsetCommitRequest& request) {
+    Tracked& transaction = transaction_at(request.claim.producer, tick);
+    for (const auto& [topic, partitions, topic_id] : request.topics) {
+        for (const auto& [index, offset, leader_epoch, metadata] : partitions) {
             transaction.offsets.push_back(
                 {tick, {request.member.group, topic, index, offset, metadata.value_or("")}});
             if (transaction.is_commit_sent) tell_of_commit(transaction.offsets.back());
@@ -34,15 +36,15 @@ void TransactionTap::on_offsets_sent(std::uint64_t tick,
 }
 
 void TransactionTap::on_offsets_answered(KafkaTicks ticks,
-                                         const kafka_wire::TxnOffsetCommit& request,
-                                         const kafka_wire::PartitionErrors& response) {
+                                         const kafka_wire::TxnOffsetCommitRequest& request,
+                                         const kafka_wire::TxnOffsetCommitResponse& response) {
     std::set<std::pair<std::string, std::int32_t>> accepted;
-    for (const auto& [topic, results] : response.topics) {
+    for (const auto& [topic, results, topic_id] : response.topics) {
         for (const auto& [index, error] : results) {
             if (error == kafka_wire::NO_ERROR) accepted.emplace(topic, index);
         }
     }
-    for (SentOffset& sent : transaction_at(request.producer, ticks.asked).offsets) {
+    for (SentOffset& sent : transaction_at(request.claim.producer, ticks.asked).offsets) {
         if (sent.tick == ticks.asked)
             sent.is_accepted = accepted.contains({sent.offset.topic, sent.offset.partition});
     }
@@ -51,22 +53,22 @@ void TransactionTap::on_offsets_answered(KafkaTicks ticks,
     });
 }
 
-void TransactionTap::on_end_sent(std::uint64_t tick, const kafka_wire::EndTxn& request) {
-    Tracked& transaction = transaction_at(request.producer, tick);
+void TransactionTap::on_end_sent(std::uint64_t tick, const kafka_wire::EndTxnRequest& request) {
+    Tracked& transaction = transaction_at(request.claim.producer, tick);
     if (!request.commits || std::exchange(transaction.is_commit_sent, true)) return;
     for (const SentOffset& sent : transaction.offsets)
         tell_of_commit(sent);
 }
 
-void TransactionTap::on_ended(KafkaTicks ticks, const kafka_wire::EndTxn& request,
-                              kafka_wire::ProducerEpoch next) {
-    Tracked& transaction = transaction_at(request.producer, ticks.asked);
+void TransactionTap::on_ended(KafkaTicks ticks, const kafka_wire::EndTxnRequest& request,
+                              kafka_wire::Producer next) {
+    Tracked& transaction = transaction_at(request.claim.producer, ticks.asked);
     if (std::exchange(transaction.has_ended, true)) return;
-    transactions_[request.producer].try_emplace(ticks.answered);
+    transactions_[request.claim.producer].try_emplace(ticks.answered);
     tell_kafka_checkers(checkers_, [&](KafkaChecker& checker) {
         checker.on_transaction_ended(ticks, transaction, request.commits);
         if (next.id >= 0)
-            checker.on_epoch_given(ticks, request.transactional_id, request.producer, next);
+            checker.on_epoch_given(ticks, request.claim.id, request.claim.producer, next);
         for (const SentOffset& sent : transaction.offsets) {
             if (request.commits && sent.is_accepted)
                 checker.on_commit_answered({sent.tick, ticks.answered}, sent.offset, -1,
@@ -75,7 +77,7 @@ void TransactionTap::on_ended(KafkaTicks ticks, const kafka_wire::EndTxn& reques
     });
 }
 
-TransactionTap::Tracked& TransactionTap::transaction_at(kafka_wire::ProducerEpoch producer,
+TransactionTap::Tracked& TransactionTap::transaction_at(kafka_wire::Producer producer,
                                                         std::uint64_t tick) {
     std::map<std::uint64_t, Tracked>& of_epoch = transactions_[producer];
     of_epoch.try_emplace(0);

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "sim/base/kafka_checker.h"
-#include "sim/base/kafka_transaction_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
@@ -14,17 +14,17 @@ class TransactionTap {
     explicit TransactionTap(const std::vector<std::unique_ptr<Checker>>& checkers)
         : checkers_(checkers) {}
 
-    void on_initialized(KafkaTicks ticks, const kafka_wire::InitProducerId& request,
-                        kafka_wire::ProducerEpoch given);
+    void on_initialized(KafkaTicks ticks, const kafka_wire::InitProducerIdRequest& request,
+                        kafka_wire::Producer given);
     void on_batch_ok(KafkaTicks ticks, PartitionKey log, const kafka_wire::Batch& batch,
                      std::int64_t base_offset);
-    void on_offsets_sent(std::uint64_t tick, const kafka_wire::TxnOffsetCommit& request);
-    void on_offsets_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommit& request,
-                             const kafka_wire::PartitionErrors& response);
-    void on_end_sent(std::uint64_t tick, const kafka_wire::EndTxn& request);
+    void on_offsets_sent(std::uint64_t tick, const kafka_wire::TxnOffsetCommitRequest& request);
+    void on_offsets_answered(KafkaTicks ticks, const kafka_wire::TxnOffsetCommitRequest& request,
+                             const kafka_wire::TxnOffsetCommitResponse& response);
+    void on_end_sent(std::uint64_t tick, const kafka_wire::EndTxnRequest& request);
     // next: none in the older protocol.
-    void on_ended(KafkaTicks ticks, const kafka_wire::EndTxn& request,
-                  kafka_wire::ProducerEpoch next);
+    void on_ended(KafkaTicks ticks, const kafka_wire::EndTxnRequest& request,
+                  kafka_wire::Producer next);
 
   private:
     struct SentOffset {
@@ -38,12 +38,12 @@ class TransactionTap {
     };
 
     // The one to which a request of that tick belongs.
-    Tracked& transaction_at(kafka_wire::ProducerEpoch producer, std::uint64_t tick);
+    Tracked& transaction_at(kafka_wire::Producer producer, std::uint64_t tick);
     void tell_of_commit(const SentOffset& sent) const;
 
     const std::vector<std::unique_ptr<Checker>>& checkers_;
     // The inner key is the tick at which it begins.
-    std::map<kafka_wire::ProducerEpoch, std::map<std::uint64_t, Tracked>> transactions_;
+    std::map<kafka_wire::Producer, std::map<std::uint64_t, Tracked>> transactions_;
     std::set<std::pair<PartitionKey, std::int64_t>> written_;  // base offsets
 };
 

@@ -16,12 +16,12 @@ void with_kafka_listener(BrokerOptions& options) {
 }
 
 // Returns the only member of a stable group.
-Result<kafka_wire::Membership> form_kafka_group(DrillCluster& cluster, KafkaGroupClient& kafka,
-                                                Duration session_timeout) {
+Result<kafka_wire::MemberClaim> form_kafka_group(DrillCluster& cluster, KafkaGroupClient& kafka,
+                                                 Duration session_timeout) {
     const auto joined = MORTAR_TRY(kafka.join(KAFKA_GROUP, {SCRIPT_TOPIC}, session_timeout));
-    MORTAR_TRY(cluster.expect(joined.error == kafka_wire::NO_ERROR && joined.members.size() == 1,
+    MORTAR_TRY(cluster.expect(joined.code == kafka_wire::NO_ERROR && joined.members.size() == 1,
                               "the first member leads its group"));
-    const kafka_wire::Membership member{KAFKA_GROUP, joined.generation, joined.member_id};
+    const kafka_wire::MemberClaim member{KAFKA_GROUP, joined.generation, {joined.member_id}};
     MORTAR_TRY(kafka.sync(member, SCRIPT_TOPIC));
     return member;
 }
@@ -40,7 +40,7 @@ Result<void> join_beside_a_dead_kafka_member(Site& site) {
     const Duration waited = cluster.world().now() - last_heard;
     MORTAR_TRY(
         cluster.expect(Got(waited) > SESSION_TIMEOUT / 2, "a join waits for the other member"));
-    return cluster.expect(joined.error == kafka_wire::NO_ERROR && joined.members.size() == 1 &&
+    return cluster.expect(joined.code == kafka_wire::NO_ERROR && joined.members.size() == 1 &&
                               waited < SESSION_TIMEOUT + milliseconds(500),
                           "a join goes on without a member once its session has ended");
 }
@@ -51,7 +51,7 @@ Result<void> lose_power_after_the_last_kafka_member_left(Site& site) {
     KafkaGroupClient kafka(cluster);
     // A group without offsets may be removed once it is empty.
     MORTAR_TRY(kafka.commit(KAFKA_GROUP, SCRIPT_TOPIC, 1));
-    const kafka_wire::Membership member =
+    const kafka_wire::MemberClaim member =
         MORTAR_TRY(form_kafka_group(cluster, kafka, seconds(600)));
     MORTAR_TRY(site.restart_all());
     const std::size_t stored_count = MORTAR_TRY(kafka.member_count(KAFKA_GROUP));

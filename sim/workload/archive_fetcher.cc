@@ -21,7 +21,7 @@ class ArchiveFetcher final : public KafkaEpisode {
 
     Result<void> run(Fiber& fiber) override {
         // Some topics have zstd batches, which earlier versions cannot carry.
-        leader_.draw_version(kafka_wire::Fetch::API, 10, 12);
+        leader_.draw_version(kafka_wire::api::FETCH, 10, 12);
         MORTAR_TRY(repeat(fiber, "read old records", [&] { return step(fiber); }));
         for (const ColdPartition& partition : cold_partitions(state_))
             MORTAR_TRY(fetch_all(fiber, partition));
@@ -56,15 +56,18 @@ class ArchiveFetcher final : public KafkaEpisode {
     Result<void> search(Fiber& fiber, const ColdPartition& partition) {
         const auto time =
             static_cast<std::int64_t>(draw_cold_time(state_, partition.log, true, rng_));
-        kafka_wire::ListOffsets request{.isolation_level = static_cast<std::int8_t>(rng_.below(2))};
+        kafka_wire::ListOffsetsRequest request{
+            .isolation_level = static_cast<std::int8_t>(rng_.below(2)),
+            .timeout_ms = kafka_wire::LIST_TIMEOUT_MS};
         kafka_wire::add_partition(
             request.topics, partition.topic,
             {partition.log.partition.value, rng_.one_in(8) ? kafka_wire::EARLIEST_TIME : time});
         const Sequence local_after = state_.view.local_after(partition.log);
         const auto listed = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
-        MORTAR_SOMETIMES(listed.time >= 0 && std::cmp_less(listed.offset, local_after.value),
-                         "objects: a Kafka search by time ends in the store");
-        return check("ListOffsets", listed.error);
+        MORTAR_SOMETIMES(
+            listed.timestamp_unix_ms >= 0 && std::cmp_less(listed.offset, local_after.value),
+            "objects: a Kafka search by time ends in the store");
+        return check("ListOffsets", listed.code);
     }
 
     Result<void> find_epoch_end(Fiber& fiber, const ColdPartition& partition) {
@@ -75,11 +78,11 @@ class ArchiveFetcher final : public KafkaEpisode {
         if (!record || position > local_after) return {};
         // Kafka's clients count the epochs from 0.
         const auto asked = static_cast<std::int32_t>(record->leader_epoch - 1);
-        kafka_wire::OffsetForLeaderEpoch request;
+        kafka_wire::OffsetForLeaderEpochRequest request;
         kafka_wire::add_partition(request.topics, partition.topic,
                                   {log.partition.value, -1, asked});
         const auto end = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
-        MORTAR_TRY(check("OffsetForLeaderEpoch", end.error));
+        MORTAR_TRY(check("OffsetForLeaderEpoch", end.code));
         state_.tier->on_epoch_end(log, position, local_after, end.offset);
         return {};
     }
@@ -118,9 +121,11 @@ class ArchiveFetcher final : public KafkaEpisode {
     // Advances the offsets, and drops those that are out of range.
     Result<void> fetch(Fiber& fiber, Offsets& offsets, bool reads_committed,
                        std::int64_t bytes_max) {
-        kafka_wire::Fetch request{.wait_ms_max = static_cast<std::int32_t>(rng_.between(0, 500)),
-                                  .bytes_max = static_cast<std::int32_t>(bytes_max),
-                                  .isolation_level = static_cast<std::int8_t>(reads_committed)};
+        kafka_wire::FetchRequest request{
+            .wait_ms_max = static_cast<std::int32_t>(rng_.between(0, 500)),
+            .bytes_min = 1,
+            .bytes_max = static_cast<std::int32_t>(bytes_max),
+            .isolation_level = static_cast<std::int8_t>(reads_committed)};
         std::map<KafkaPartition, std::pair<PartitionKey, Sequence>> local_starts;
         for (const auto& [log, position] : offsets) {
             kafka_wire::add_partition(request.topics, position.first,
@@ -129,22 +134,23 @@ class ArchiveFetcher final : public KafkaEpisode {
                                                                    state_.view.local_after(log)};
         }
         const auto response = MORTAR_TRY(fetcher_.fetch(fiber, leader_, request));
-        MORTAR_TRY(check("Fetch", response.error));
+        MORTAR_TRY(check("Fetch", response.code));
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions) {
+            for (const kafka_wire::FetchResponse::Partition& fetched : topic.partitions) {
                 const auto [log, local_after] = local_starts.at({topic.name, fetched.index});
-                if (fetched.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
+                if (fetched.code == kafka_wire::OFFSET_OUT_OF_RANGE) {
                     offsets.erase(log);
                     continue;
                 }
-                MORTAR_TRY(check("Fetch", fetched.error));
+                MORTAR_TRY(check("Fetch", fetched.code));
                 MORTAR_TRY(advance(offsets.at(log).second, fetched, local_after));
             }
         }
         return {};
     }
 
-    static Result<void> advance(std::int64_t& offset, const kafka_wire::Fetch::Fetched& fetched,
+    static Result<void> advance(std::int64_t& offset,
+                                const kafka_wire::FetchResponse::Partition& fetched,
                                 Sequence local_after) {
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");

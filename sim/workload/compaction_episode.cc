@@ -75,7 +75,7 @@ class CompactionEpisode final : public Episode {
 
     Result<void> draw_settings(Fiber& fiber) {
         TopicSettings settings;
-        for (const auto& [name, value] : draw_topic_settings(state_.params, rng_))
+        for (const auto& [name, operation, value] : draw_topic_settings(state_.params, rng_))
             settings[name] = value.value();
         return settings.empty() ? Result<void>() : table_.configure(fiber, settings);
     }

@@ -82,14 +82,15 @@ TopicSettings draw_group_settings(GroupKind kind, Rng& rng) {
     return settings;
 }
 
-std::vector<kafka_wire::Setting> draw_topic_settings(const Params& params, Rng& rng) {
-    std::vector<kafka_wire::Setting> settings;
+std::vector<kafka_wire::ConfigChange> draw_topic_settings(const Params& params, Rng& rng) {
+    std::vector<kafka_wire::ConfigChange> settings;
     if (params["topic_settings"] == 0) return settings;
     for (const SettingDefinition& setting : setting_definitions()) {
         // The codec changes most, so it is always drawn.
         if (setting.name == SETTING_COMPRESSION ||
             (!is_left_to_caller(setting.name) && rng.one_in(2)))
-            settings.push_back({std::string(setting.name), draw_value(setting, params, rng)});
+            settings.push_back(
+                {.name = std::string(setting.name), .value = draw_value(setting, params, rng)});
     }
     return settings;
 }

@@ -270,7 +270,8 @@ class EveryFollowerEpisode final : public Episode {
     // --- requests
 
     Question plain_question(const BrokerNode& suited) const {
-        Question question{.rack = rack_of(suited.index())};
+        Question question;
+        question.request.rack = rack_of(suited.index());
         question.request.bytes_min = 1;
         return question;
     }
@@ -286,7 +287,8 @@ class EveryFollowerEpisode final : public Episode {
     Question draw_manner(const BrokerNode& follower) {
         Question question = plain_question(follower);
         question.version = static_cast<std::int16_t>(rng_.one_in(30) ? 10 : rng_.between(11, 12));
-        if (rng_.one_in(20)) question.rack = rng_.one_in(2) ? "" : rack_of(follower.index() + 1);
+        if (rng_.one_in(20))
+            question.request.rack = rng_.one_in(2) ? "" : rack_of(follower.index() + 1);
         question.request.isolation_level = static_cast<std::int8_t>(rng_.below(2));
         question.request.bytes_max = static_cast<std::int32_t>(rng_.between(1, 2'000));
         if (rng_.one_in(3))
@@ -309,7 +311,7 @@ class EveryFollowerEpisode final : public Episode {
     static void add(Question& question, std::string_view topic, std::int32_t partition,
                     std::int64_t offset) {
         auto& topics = question.request.topics;
-        if (topics.empty() || topics.back().name != topic) topics.push_back({topic});
+        if (topics.empty() || topics.back().name != topic) topics.push_back({std::string(topic)});
         topics.back().partitions.push_back({partition, std::max<std::int64_t>(offset, 0), 1 << 20});
     }
 
@@ -322,7 +324,7 @@ class EveryFollowerEpisode final : public Episode {
         BrokerNode* leading = leader();
         if (leading == nullptr || rng_.one_in(2)) return;
         // Kafka's epochs count from 0. Like a real client, it has read no record of a later epoch than the one that it names.
-        kafka::FetchRequest::Partition& asked = question.request.topics.back().partitions.back();
+        auto& asked = question.request.topics.back().partitions.back();
         const auto current =
             static_cast<std::int64_t>(leading->replica_view().leader_epoch.value) - 1;
         const std::int64_t named = current + (rng_.one_in(5) ? rng_.between(-1, 1) : 0);

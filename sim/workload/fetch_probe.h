@@ -4,18 +4,15 @@
 // Suspends: fetch.
 #pragma once
 
-#include "core/kafka/protocol/messages/records.h"
 #include "sim/workload/kafka_connection.h"
 
 namespace mortar::sim {
 
 class FetchProbe {
   public:
-    // The names in the request must outlive it.
     struct Question {
-        kafka::FetchRequest request = {};
+        kafka_wire::FetchRequest request = {};
         std::int16_t version = 12;
-        std::string rack = {};
     };
     // The numbers of partitions in a response.
     struct Outcome {
@@ -30,7 +27,7 @@ class FetchProbe {
     void close() { connection_.close(); }
 
   private:
-    Result<Outcome> call(Fiber& fiber, Question& question);
+    Result<Outcome> call(Fiber& fiber, Question question);
 
     SimNode& node_;
     KafkaConnection connection_;

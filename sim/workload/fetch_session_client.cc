@@ -4,11 +4,11 @@
 
 namespace mortar::sim {
 
-kafka_wire::Fetch FetchSessionClient::shorten(kafka_wire::Fetch request) {
+kafka_wire::FetchRequest FetchSessionClient::shorten(kafka_wire::FetchRequest request) {
     auto before = std::exchange(known_, {});
     if (id_ == 0) before.clear();
     for (const auto& topic : std::exchange(request.topics, {})) {
-        for (const kafka_wire::Fetch::Partition& partition : topic.partitions) {
+        for (const kafka_wire::FetchRequest::Partition& partition : topic.partitions) {
             const KafkaPartition key{topic.name, partition.index};
             known_[key] = {partition.offset, partition.bytes_max};
             const auto old = before.extract(key);
@@ -23,10 +23,10 @@ kafka_wire::Fetch FetchSessionClient::shorten(kafka_wire::Fetch request) {
     return request;
 }
 
-bool FetchSessionClient::on_response(const kafka_wire::Fetch::Response& response) {
-    MORTAR_SOMETIMES(epoch_ > 0 && response.error == kafka_wire::NO_ERROR,
+bool FetchSessionClient::on_response(const kafka_wire::FetchResponse& response) {
+    MORTAR_SOMETIMES(epoch_ > 0 && response.code == kafka_wire::NO_ERROR,
                      "kafka: an incremental fetch is answered");
-    id_ = response.error == kafka_wire::NO_ERROR ? response.session_id : 0;
+    id_ = response.code == kafka_wire::NO_ERROR ? response.session_id : 0;
     epoch_ = id_ == 0 ? 0 : epoch_ + 1;
     return !is_lost(response);
 }

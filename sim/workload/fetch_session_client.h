@@ -4,19 +4,19 @@
 #include <map>
 
 #include "sim/base/kafka_calls.h"
-#include "sim/base/kafka_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
 class FetchSessionClient {
   public:
     // Takes a request that names all partitions.
-    kafka_wire::Fetch shorten(kafka_wire::Fetch request);
+    kafka_wire::FetchRequest shorten(kafka_wire::FetchRequest request);
     // False if the broker no longer has the session, so that the fetch must be repeated.
-    bool on_response(const kafka_wire::Fetch::Response& response);
-    static bool is_lost(const kafka_wire::Fetch::Response& response) {
-        return response.error == kafka_wire::FETCH_SESSION_ID_NOT_FOUND ||
-               response.error == kafka_wire::INVALID_FETCH_SESSION_EPOCH;
+    bool on_response(const kafka_wire::FetchResponse& response);
+    static bool is_lost(const kafka_wire::FetchResponse& response) {
+        return response.code == kafka_wire::FETCH_SESSION_ID_NOT_FOUND ||
+               response.code == kafka_wire::INVALID_FETCH_SESSION_EPOCH;
     }
 
   private:

@@ -20,7 +20,7 @@ class FollowerEpisode final : public Episode {
   private:
     static constexpr const char* TOPIC = "followed";
     static constexpr const char* TOKEN_NAME = "follower-reader";
-    using Fetch = kafka_wire::Fetch;
+    using Fetch = kafka_wire::FetchRequest;
 
     Result<void> run(Fiber& fiber) override {
         operator_ = std::make_unique<client::Link>(env_, link_options());
@@ -28,7 +28,7 @@ class FollowerEpisode final : public Episode {
         topic_id_ =
             MORTAR_TRY(client::create_topic(fiber, env_, *operator_, TOPIC, 1, after(patience())))
                 .topic_id;
-        reader_.draw_version(Fetch::API, 11, 12);
+        reader_.draw_version(kafka_wire::api::FETCH, 11, 12);
         do {
             MORTAR_TRY(use_new_token(fiber));
             reader_.close();
@@ -127,7 +127,9 @@ class FollowerEpisode final : public Episode {
     }
 
     bool ask(Fiber& fiber, std::int64_t offset, Duration wait) {
-        Fetch request{.wait_ms_max = static_cast<std::int32_t>(wait.to_ms()), .bytes_max = 1 << 20};
+        Fetch request{.wait_ms_max = static_cast<std::int32_t>(wait.to_ms()),
+                      .bytes_min = 1,
+                      .bytes_max = 1 << 20};
         request.rack = rack_of(follower_->index());
         kafka_wire::add_partition(request.topics, TOPIC, {0, offset, request.bytes_max});
         if (reader_.is_open() && !reader_.send(fiber, std::move(request)).ok()) reader_.close();
@@ -135,7 +137,8 @@ class FollowerEpisode final : public Episode {
     }
 
     std::vector<std::string> receive(Fiber& fiber) {
-        const Result<Fetch::Response> response = reader_.receive<Fetch>(fiber, after(seconds(4)));
+        const Result<kafka_wire::FetchResponse> response =
+            reader_.receive<Fetch>(fiber, after(seconds(4)));
         if (!response.ok()) reader_.close();
         std::vector<std::string> values;
         if (!response.ok() || response->topics.empty()) return values;

@@ -18,13 +18,13 @@ Result<void> KafkaConnection::connect(Fiber& fiber, const std::string& address) 
 Result<void> KafkaConnection::open(Fiber& fiber, const std::string& address,
                                    const std::string& token) {
     MORTAR_TRY(connect(fiber, address));
-    const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshake{}));
-    if (handshake.error != kafka_wire::NO_ERROR)
+    const auto handshake = MORTAR_TRY(call(fiber, kafka_wire::SaslHandshakeRequest{"PLAIN"}));
+    if (handshake.code != kafka_wire::NO_ERROR)
         return make_error(ErrorCode::AUTH_FAILED, "SASL PLAIN is not offered");
     const std::string credentials = '\0' + node_.name() + '\0' + token;
-    kafka_wire::SaslAuthenticate request;
-    ByteWriter(request.credentials).bytes(as_byte_span(credentials));
-    if (MORTAR_TRY(call(fiber, request)).error != kafka_wire::NO_ERROR)
+    kafka_wire::SaslAuthenticateRequest request;
+    ByteWriter(request.message).bytes(as_byte_span(credentials));
+    if (MORTAR_TRY(call(fiber, request)).status.code != kafka_wire::NO_ERROR)
         return make_error(ErrorCode::AUTH_FAILED, "the token is refused");
     return {};
 }
@@ -33,7 +33,9 @@ std::int16_t KafkaConnection::version_of(kafka_wire::Api api) {
     const auto [version, is_new] = versions_.try_emplace(api.key);
     if (!is_new) return version->second;
     // Older versions of Metadata create the topics that they name.
-    const int oldest = api.key == kafka_wire::Metadata::API.key ? 4 : api.version_min;
+    int oldest = api.key == kafka_wire::api::METADATA.key ? 4 : api.version_min;
+    // After version 0, the credentials would go without a header.
+    if (api.key == kafka_wire::api::SASL_HANDSHAKE.key) oldest = 1;
     const int newest = topic_ids_.empty() ? std::min<int>(api.version_max, api.topic_ids_since - 1)
                                           : api.version_max;
     return version->second =

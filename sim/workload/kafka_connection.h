@@ -10,7 +10,7 @@
 #include "core/env/rng.h"
 #include "io-sim/node.h"
 #include "sim/base/broker_node.h"
-#include "sim/base/kafka_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
@@ -42,21 +42,24 @@ class KafkaConnection {
 
     template <class Request>
     Result<void> send(Fiber& fiber, Request request) {
-        return write(fiber, Request::API.key, version_of(Request::API),
-                     kafka_wire::encode(std::move(request), encoding_of(Request::API)));
+        return write(
+            fiber, kafka_wire::API_OF<Request>.key, version_of(kafka_wire::API_OF<Request>),
+            kafka_wire::encode(std::move(request), encoding_of(kafka_wire::API_OF<Request>)));
     }
     // The next response, which the tap has checked to be in turn.
     template <class Request>
-    Result<typename Request::Response> receive(Fiber& fiber, MonoTime deadline) {
+    Result<kafka_wire::ResponseTo<Request>> receive(Fiber& fiber, MonoTime deadline) {
         const ByteVector body = MORTAR_TRY(read_body(fiber, deadline));
-        auto response =
-            kafka_wire::decode<typename Request::Response>(body, encoding_of(Request::API));
+        auto response = kafka_wire::decode<kafka_wire::ResponseTo<Request>>(
+            body, encoding_of(kafka_wire::API_OF<Request>));
         if (response) return std::move(*response);
-        return make_error(ErrorCode::MALFORMED_PAYLOAD,
-                          "the response to API key " + std::to_string(Request::API.key));
+        return make_error(
+            ErrorCode::MALFORMED_PAYLOAD,
+            "the response to API key " + std::to_string(kafka_wire::API_OF<Request>.key));
     }
     template <class Request>
-    Result<typename Request::Response> call(Fiber& fiber, Request request, Duration wait = {}) {
+    Result<kafka_wire::ResponseTo<Request>> call(Fiber& fiber, Request request,
+                                                 Duration wait = {}) {
         MORTAR_TRY(send(fiber, std::move(request)));
         return receive<Request>(fiber, node_.clock().now() + wait + REQUEST_TIMEOUT);
     }

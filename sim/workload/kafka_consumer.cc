@@ -7,7 +7,7 @@
 
 #include "core/base/assert.h"
 #include "sim/base/fetch_plan.h"
-#include "sim/base/kafka_topic_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/base/phases.h"
 #include "sim/checkers/kafka_checkers.h"
 #include "sim/workload/kafka_episode.h"
@@ -28,10 +28,10 @@ class KafkaConsumer final : public KafkaEpisode {
         }
         // The new protocol names topics by their ids.
         if (has_modern_members(state.params))
-            leader_.draw_version(kafka_wire::Metadata::API, 10, 13);
+            leader_.draw_version(kafka_wire::api::METADATA, 10, 13);
         draw_protocol();
         if (index % 3 != 1) return;
-        member_.instance_id = node_.name();
+        member_.member.instance_id = node_.name();
         coordinator_.use_newest_versions();
     }
 
@@ -79,13 +79,13 @@ class KafkaConsumer final : public KafkaEpisode {
         modern_.reset();
         if (state_.params["kafka_protocol"] != ONLY_MODERN && rng_.one_in(2)) return;
         modern_.emplace(std::vector<std::string>{KAFKA_TOPIC, topic_name(0)}, rebalance_timeout_);
-        coordinator_.draw_version(ModernMember::Heartbeat::API, 0, 1);
-        coordinator_.draw_version(kafka_wire::OffsetCommit::API, 9, 10);
+        coordinator_.draw_version(kafka_wire::api::CONSUMER_GROUP_HEARTBEAT, 0, 1);
+        coordinator_.draw_version(kafka_wire::api::OFFSET_COMMIT, 9, 10);
     }
 
     void restart() {
         end_membership();
-        member_.member_id.clear();
+        member_.member.member_id.clear();
         draw_protocol();
     }
 
@@ -97,24 +97,25 @@ class KafkaConsumer final : public KafkaEpisode {
 
     Result<void> join(Fiber& fiber) {
         const kafka_wire::Subscription subscription{{KAFKA_TOPIC, topic_name(0)}};
-        const kafka_wire::JoinGroup request{
-            .member = member_,
+        const kafka_wire::JoinGroupRequest request{
+            .group = member_.group,
             .session_timeout_ms = static_cast<std::int32_t>(session_timeout_.to_ms()),
             .rebalance_timeout_ms = static_cast<std::int32_t>(rebalance_timeout_.to_ms()),
+            .member = member_.member,
+            .protocol_type = "consumer",
             .protocols = {{"roundrobin", kafka_wire::encode(subscription)}}};
         const Duration wait = std::max(session_timeout_, rebalance_timeout_);
         const auto joined = MORTAR_TRY(coordinator_.call(fiber, request, wait));
-        if (joined.error == kafka_wire::NO_ERROR || joined.error == kafka_wire::MEMBER_ID_REQUIRED)
-            member_.member_id = joined.member_id;
-        if (joined.error == kafka_wire::MEMBER_ID_REQUIRED) return {};
-        if (joined.error != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.error);
+        if (joined.code == kafka_wire::NO_ERROR || joined.code == kafka_wire::MEMBER_ID_REQUIRED)
+            member_.member.member_id = joined.member_id;
+        if (joined.code == kafka_wire::MEMBER_ID_REQUIRED) return {};
+        if (joined.code != kafka_wire::NO_ERROR) return on_group_error("JoinGroup", joined.code);
         member_.generation = joined.generation;
-        kafka_wire::SyncGroup sync{member_, {}, request.protocol_type, joined.protocol};
-        if (joined.leader == joined.member_id && !joined.skips_assignment)
+        kafka_wire::SyncGroupRequest sync{member_, {}, request.protocol_type, joined.protocol};
+        if (joined.leader_id == joined.member_id && !joined.skips_assignment)
             sync.assignments = assign(joined.members);
         const auto synced = MORTAR_TRY(coordinator_.call(fiber, sync, wait));
-        if (synced.head.error != kafka_wire::NO_ERROR)
-            return on_group_error("SyncGroup", synced.head.error);
+        if (synced.code != kafka_wire::NO_ERROR) return on_group_error("SyncGroup", synced.code);
         const auto assignment = kafka_wire::decode<kafka_wire::Assignment>(synced.assignment);
         if (!assignment) return make_error(ErrorCode::DAMAGED, "SyncGroup gives no assignment");
         assigned_ = assignment->topics;
@@ -124,8 +125,8 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     Result<void> join_by_heartbeat(Fiber& fiber) {
-        if (member_.member_id.empty()) member_.member_id = next_value();
-        member_.generation = ModernMember::Heartbeat::JOINS;
+        if (member_.member.member_id.empty()) member_.member.member_id = next_value();
+        member_.generation = kafka_wire::JOIN_EPOCH;
         assigned_.clear();
         has_positions_ = false;
         return modern_heartbeat(fiber);
@@ -136,26 +137,26 @@ class KafkaConsumer final : public KafkaEpisode {
         const auto response =
             MORTAR_TRY(coordinator_.call(fiber, modern_->request(member_, assigned_)));
         // The previous process of a static member keeps its place until its session ends.
-        if (response.error == kafka_wire::UNRELEASED_INSTANCE_ID)
+        if (response.status.code == kafka_wire::UNRELEASED_INSTANCE_ID)
             return sleep(fiber, KAFKA_HEARTBEAT_INTERVAL);
-        if (response.error != kafka_wire::NO_ERROR)
-            return on_group_error("ConsumerGroupHeartbeat", response.error);
+        if (response.status.code != kafka_wire::NO_ERROR)
+            return on_group_error("ConsumerGroupHeartbeat", response.status.code);
         modern_->on_success();
         is_member_ = true;
         if (response.assignment &&
-            to_partition_set(*response.assignment) != to_partition_set(assigned_)) {
+            to_partition_set(response.assignment->topics) != to_partition_set(assigned_)) {
             stale_commit_ = commit_request();
-            assigned_ = *response.assignment;
+            assigned_ = response.assignment->topics;
             has_positions_ = false;
             next_heartbeat_at_ = {};
         }
-        member_.generation = response.epoch;
+        member_.generation = response.member_epoch;
         return {};
     }
 
     // In turn from a random member on, so that two assignments rarely agree.
     std::vector<kafka_wire::NamedBytes> assign(
-        const std::vector<kafka_wire::JoinGroup::Member>& members) {
+        const std::vector<kafka_wire::JoinGroupResponse::Member>& members) {
         if (members.empty()) return {};
         std::vector<kafka_wire::Assignment> shares(members.size());
         std::size_t turn = rng_.below(members.size());
@@ -168,7 +169,7 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     // An error that calls for a new JoinGroup is no failure.
-    Result<void> on_group_error(const char* api, std::int16_t error) {
+    Result<void> on_group_error(const char* api, kafka_wire::Code error) {
         const bool is_unknown =
             error == kafka_wire::UNKNOWN_MEMBER_ID || error == kafka_wire::FENCED_INSTANCE_ID;
         // It has missed a response, which its next heartbeat repeats.
@@ -177,7 +178,7 @@ class KafkaConsumer final : public KafkaEpisode {
             error != kafka_wire::FENCED_MEMBER_EPOCH && error != kafka_wire::REBALANCE_IN_PROGRESS)
             return check(api, error);
         end_membership();
-        if (is_unknown) member_.member_id.clear();
+        if (is_unknown) member_.member.member_id.clear();
         return {};
     }
 
@@ -189,13 +190,13 @@ class KafkaConsumer final : public KafkaEpisode {
         Positions offsets;
         if (partitions.empty()) return offsets;
         const auto response =
-            MORTAR_TRY(
-                coordinator_.call(fiber, kafka_wire::OffsetFetch{{{GROUP, std::move(partitions)}}}))
+            MORTAR_TRY(coordinator_.call(
+                           fiber, kafka_wire::OffsetFetchRequest{{{GROUP, std::move(partitions)}}}))
                 .groups.at(0);
-        MORTAR_TRY(check("OffsetFetch", response.error));
+        MORTAR_TRY(check("OffsetFetch", response.code));
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::OffsetFetch::Committed& committed : topic.partitions) {
-                MORTAR_TRY(check("OffsetFetch", committed.error));
+            for (const kafka_wire::OffsetFetchResponse::Partition& committed : topic.partitions) {
+                MORTAR_TRY(check("OffsetFetch", committed.code));
                 offsets[{topic.name, committed.index}] = committed.offset;
             }
         }
@@ -230,10 +231,10 @@ class KafkaConsumer final : public KafkaEpisode {
 
     Result<std::int64_t> list_offset(Fiber& fiber, const KafkaPartition& partition,
                                      std::int64_t time) {
-        kafka_wire::ListOffsets request;
+        kafka_wire::ListOffsetsRequest request{.timeout_ms = kafka_wire::LIST_TIMEOUT_MS};
         kafka_wire::add_partition(request.topics, partition.first, {partition.second, time});
         const auto listed = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
-        MORTAR_TRY(check("ListOffsets", listed.error));
+        MORTAR_TRY(check("ListOffsets", listed.code));
         return listed.offset;
     }
 
@@ -243,7 +244,7 @@ class KafkaConsumer final : public KafkaEpisode {
         const auto draw_limit = [this] {
             return static_cast<std::int32_t>(rng_.one_in(4) ? rng_.between(1, 8'000) : 1 << 20);
         };
-        kafka_wire::Fetch request;
+        kafka_wire::FetchRequest request{.bytes_min = 1};
         request.wait_ms_max = static_cast<std::int32_t>(wait.to_ms());
         if (rng_.one_in(4)) request.bytes_min = 2'000;
         request.bytes_max = draw_limit();
@@ -253,22 +254,22 @@ class KafkaConsumer final : public KafkaEpisode {
                                       {partition.second, offset, draw_limit()});
         const auto response = MORTAR_TRY(fetcher_.fetch(fiber, leader_, std::move(request)));
         if (FetchSessionClient::is_lost(response)) return {};
-        MORTAR_TRY(check("Fetch", response.error));
+        MORTAR_TRY(check("Fetch", response.code));
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions)
+            for (const kafka_wire::FetchResponse::Partition& fetched : topic.partitions)
                 MORTAR_TRY(process(fiber, {topic.name, fetched.index}, fetched));
         }
         return sleep(fiber, milliseconds(rng_.between(0, 150)));
     }
 
     Result<void> process(Fiber& fiber, const KafkaPartition& partition,
-                         const kafka_wire::Fetch::Fetched& fetched) {
+                         const kafka_wire::FetchResponse::Partition& fetched) {
         if (!positions_.contains(partition))
             return make_error(ErrorCode::DAMAGED,
                               "Fetch returns a partition that it was not asked for");
-        if (fetched.error == kafka_wire::OFFSET_OUT_OF_RANGE)
+        if (fetched.code == kafka_wire::OFFSET_OUT_OF_RANGE)
             return reset_to_earliest(fiber, partition);
-        MORTAR_TRY(check("Fetch", fetched.error));
+        MORTAR_TRY(check("Fetch", fetched.code));
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");
         MORTAR_SOMETIMES(!batches->empty(), "kafka: a fetch returns records");
@@ -292,12 +293,13 @@ class KafkaConsumer final : public KafkaEpisode {
     }
 
     // The metadata makes each commit unique.
-    kafka_wire::OffsetCommit commit_request() {
-        kafka_wire::OffsetCommit request{member_};
+    kafka_wire::OffsetCommitRequest commit_request() {
+        kafka_wire::OffsetCommitRequest request{member_};
         for (const auto& [partition, offset] : positions_) {
             if (offset < 0) continue;
-            kafka_wire::add_partition(request.topics, partition.first,
-                                      {partition.second, offset, next_value()});
+            kafka_wire::add_partition(
+                request.topics, partition.first,
+                {.index = partition.second, .offset = offset, .metadata = next_value()});
         }
         return request;
     }
@@ -305,9 +307,9 @@ class KafkaConsumer final : public KafkaEpisode {
     Result<void> commit(Fiber& fiber) {
         const auto response = MORTAR_TRY(coordinator_.call(fiber, commit_request()));
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::OffsetCommit::Committed& result : topic.partitions) {
-                if (result.error != kafka_wire::NO_ERROR)
-                    return on_group_error("OffsetCommit", result.error);
+            for (const kafka_wire::PartitionCode& result : topic.partitions) {
+                if (result.code != kafka_wire::NO_ERROR)
+                    return on_group_error("OffsetCommit", result.code);
             }
         }
         committed_ = positions_;
@@ -317,21 +319,24 @@ class KafkaConsumer final : public KafkaEpisode {
     Result<void> heartbeat(Fiber& fiber) {
         next_heartbeat_at_ = after(KAFKA_HEARTBEAT_INTERVAL);
         if (modern_) return modern_heartbeat(fiber);
-        const auto response = MORTAR_TRY(coordinator_.call(fiber, kafka_wire::Heartbeat{member_}));
-        return on_group_error("Heartbeat", response.error);
+        const auto response =
+            MORTAR_TRY(coordinator_.call(fiber, kafka_wire::HeartbeatRequest{member_}));
+        return on_group_error("Heartbeat", response.code);
     }
 
     Result<void> leave(Fiber& fiber) {
-        kafka_wire::Membership leaving = member_;
+        kafka_wire::MemberClaim leaving = member_;
         const bool was_modern = modern_.has_value();
         restart();
-        if (was_modern && !leaving.member_id.empty()) {
+        if (was_modern && !leaving.member.member_id.empty()) {
             using Heartbeat = ModernMember::Heartbeat;
-            leaving.generation = leaving.instance_id ? Heartbeat::PAUSES : Heartbeat::LEAVES;
-            MORTAR_TRY(coordinator_.call(fiber, Heartbeat{leaving}));
-        } else if (!leaving.instance_id) {
-            MORTAR_TRY(
-                coordinator_.call(fiber, kafka_wire::LeaveGroup{GROUP, {{leaving.member_id}}}));
+            leaving.generation =
+                leaving.member.instance_id ? kafka_wire::AWAY_EPOCH : kafka_wire::LEAVE_EPOCH;
+            MORTAR_TRY(coordinator_.call(
+                fiber, Heartbeat{leaving.group, leaving.member, leaving.generation}));
+        } else if (!leaving.member.instance_id) {
+            MORTAR_TRY(coordinator_.call(
+                fiber, kafka_wire::LeaveGroupRequest{GROUP, {{leaving.member.member_id}}}));
         }
         return {};
     }
@@ -343,11 +348,11 @@ class KafkaConsumer final : public KafkaEpisode {
             *std::next(committed_.begin(), rng_.between(0, std::ssize(committed_) - 1));
         const auto& [topic, index] = partition;
         if (state_.params["retention"] == BY_PURGES && topic == KAFKA_TOPIC && offset > 1)
-            MORTAR_TRY(
-                leader_.call(fiber, kafka_wire::DeleteRecords{{{topic, {{index, offset - 1}}}}}));
+            MORTAR_TRY(leader_.call(
+                fiber, kafka_wire::DeleteRecordsRequest{{{topic, {{index, offset - 1}}}}}));
         const std::int64_t start =
             MORTAR_TRY(list_offset(fiber, partition, kafka_wire::EARLIEST_TIME));
-        kafka_wire::Fetch request{.bytes_max = 1'000};
+        kafka_wire::FetchRequest request{.bytes_min = 1, .bytes_max = 1'000};
         kafka_wire::add_partition(request.topics, topic, {index, start, request.bytes_max});
         MORTAR_TRY(leader_.call(fiber, std::move(request)));
         return {};
@@ -401,13 +406,13 @@ class KafkaConsumer final : public KafkaEpisode {
                              .uses_sessions = state_.params["kafka_sessions"] != 0}};
     std::optional<ModernMember> modern_;
     KafkaConnection coordinator_{node_, rng_};
-    kafka_wire::Membership member_{GROUP};
+    kafka_wire::MemberClaim member_{GROUP};
     bool is_member_ = false;  // as far as it knows
     kafka_wire::Topics<std::int32_t> assigned_;
     bool has_positions_ = false;
     Positions positions_;
     Positions committed_;
-    std::optional<kafka_wire::OffsetCommit> stale_commit_;  // of its previous generation
+    std::optional<kafka_wire::OffsetCommitRequest> stale_commit_;  // of its previous generation
     MonoTime next_heartbeat_at_;
 };
 

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "sim/base/kafka_topic_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/workload/drawn_settings.h"
 #include "sim/workload/episodes.h"
 #include "sim/workload/workload.h"
@@ -58,13 +58,13 @@ Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
     const auto metadata =
         MORTAR_TRY(route_.ask_metadata(fiber, leader_, {{KAFKA_TOPIC}, {topic_name(0)}}));
     std::set<std::int32_t> leaders;
-    for (const kafka_wire::Metadata::Topic& topic : metadata.topics) {
-        MORTAR_TRY(check("Metadata", topic.error));
-        leader_.topic_ids().learn(topic.name, topic.id);
+    for (const kafka_wire::MetadataResponse::Topic& topic : metadata.topics) {
+        MORTAR_TRY(check("Metadata", topic.code));
+        leader_.topic_ids().learn(topic.name.value(), topic.id);
         if (topic.partitions.size() != state_.params["partitions"])
-            return make_error(ErrorCode::DAMAGED, "Metadata miscounts " + topic.name);
-        for (const kafka_wire::Metadata::Partition& partition : topic.partitions) {
-            MORTAR_TRY(check("Metadata", partition.error));
+            return make_error(ErrorCode::DAMAGED, "Metadata miscounts " + *topic.name);
+        for (const kafka_wire::MetadataResponse::Partition& partition : topic.partitions) {
+            MORTAR_TRY(check("Metadata", partition.code));
             leaders.insert(partition.leader);
         }
     }
@@ -73,10 +73,12 @@ Result<void> KafkaEpisode::find_leader(Fiber& fiber) {
 }
 
 Result<void> KafkaEpisode::create_kafka_topic(Fiber& fiber) {
-    kafka_wire::CreateTopics request{
-        {{KAFKA_TOPIC, static_cast<std::int32_t>(state_.params["partitions"])}}, 3'000};
-    request.topics[0].settings = draw_topic_settings(state_.params, rng_);
-    const std::int16_t error = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).error;
+    kafka_wire::CreateTopicsRequest request{
+        .topics = {{KAFKA_TOPIC, static_cast<std::int32_t>(state_.params["partitions"])}},
+        .timeout_ms = 3'000};
+    request.topics[0].configs = draw_topic_settings(state_.params, rng_);
+    const kafka_wire::Code error =
+        MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).status.code;
     if (error != kafka_wire::TOPIC_ALREADY_EXISTS) MORTAR_TRY(check("CreateTopics", error));
     progress_->has_topic = true;
     return {};

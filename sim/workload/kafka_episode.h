@@ -27,7 +27,7 @@ class KafkaEpisode : public Episode {
     KafkaEpisode(RunState& state, const std::string& name, std::shared_ptr<KafkaProgress> progress);
 
   protected:
-    static Result<void> check(const char* api, std::int16_t error) {
+    static Result<void> check(const char* api, kafka_wire::Code error) {
         return check_kafka_error(api, error);
     }
     // Repeats the step until it returns true. Fails if that takes too long after the faults.

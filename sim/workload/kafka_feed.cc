@@ -53,7 +53,7 @@ class FeedProducer final : public TransactionalProducer {
         if (!std::exchange(has_epoch_, true)) MORTAR_TRY(initialize(fiber));
         do {
             const Outputs outputs{{{feed_.topic, draw_partition()}, draw_records()}};
-            const kafka_wire::Produce request = MORTAR_TRY(prepare(fiber, outputs));
+            const kafka_wire::ProduceRequest request = MORTAR_TRY(prepare(fiber, outputs));
             MORTAR_TRY(produce(fiber, request));
             if (std::exchange(feed_.begins_with_abort, false)) return end(fiber, false);
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, rng_.one_in(4) ? 2'000 : 100))));
@@ -65,20 +65,21 @@ class FeedProducer final : public TransactionalProducer {
     Result<void> send_batch(Fiber& fiber) {
         kafka_wire::Batch batch{-1, 0, 0, draw_records(),
                                 static_cast<kafka_wire::Codec>(rng_.between(0, 4))};
-        const auto get_id = [&]() -> Result<std::int16_t> {
-            const auto given = MORTAR_TRY(leader_.call(fiber, kafka_wire::InitProducerId{}));
+        const auto get_id = [&]() -> Result<kafka_wire::Code> {
+            const auto given = MORTAR_TRY(leader_.call(
+                fiber, kafka_wire::InitProducerIdRequest{.transaction_timeout_ms = INT32_MAX}));
             batch.producer_id = given.producer_id;
-            return given.error;
+            return given.code;
         };
-        const std::int16_t init_error = MORTAR_TRY(ask(fiber, "get a producer id", get_id));
+        const kafka_wire::Code init_error = MORTAR_TRY(ask(fiber, "get a producer id", get_id));
         MORTAR_TRY(check("InitProducerId", init_error));
-        kafka_wire::Produce request{.timeout_ms = 3'000};
+        kafka_wire::ProduceRequest request{.acks = -1, .timeout_ms = 3'000};
         kafka_wire::add_partition(request.topics, feed_.topic,
                                   {draw_partition(), kafka_wire::encode_batch(batch)});
-        const auto send = [&]() -> Result<std::int16_t> {
+        const auto send = [&]() -> Result<kafka_wire::Code> {
             return kafka_wire::first_error_in(MORTAR_TRY(leader_.call(fiber, request)));
         };
-        const std::int16_t error = MORTAR_TRY(ask(fiber, "produce a batch", send));
+        const kafka_wire::Code error = MORTAR_TRY(ask(fiber, "produce a batch", send));
         return check("Produce", error);
     }
 

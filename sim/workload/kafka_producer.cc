@@ -52,8 +52,9 @@ class KafkaProducer final : public KafkaEpisode {
         if (!sender_.needs_id()) return {};
         KafkaConnection any(node_, rng_);
         MORTAR_TRY(route_.connect_to_any(fiber, any));
-        const auto given = MORTAR_TRY(any.call(fiber, kafka_wire::InitProducerId{}));
-        MORTAR_TRY(check("InitProducerId", given.error));
+        const auto given = MORTAR_TRY(any.call(
+            fiber, kafka_wire::InitProducerIdRequest{.transaction_timeout_ms = INT32_MAX}));
+        MORTAR_TRY(check("InitProducerId", given.code));
         sender_.set_id(given.producer_id);
         return {};
     }
@@ -132,7 +133,7 @@ class KafkaProducer final : public KafkaEpisode {
     kafka_wire::Codec draw_codec() {
         if (state_.params["kafka_batches"] == 0 || rng_.one_in(3)) return kafka_wire::Codec::NONE;
         const bool has_zstd =
-            leader_.version_of(kafka_wire::Produce::API) >= kafka_wire::PRODUCE_VERSION_OF_ZSTD;
+            leader_.version_of(kafka_wire::api::PRODUCE) >= kafka_wire::PRODUCE_VERSION_OF_ZSTD;
         return static_cast<kafka_wire::Codec>(rng_.between(1, has_zstd ? 4 : 3));
     }
 
@@ -160,7 +161,7 @@ class KafkaProducer final : public KafkaEpisode {
 
     // Sends what it may, and waits for one response or until the next batch is due.
     Result<void> exchange(Fiber& fiber) {
-        while (std::optional<kafka_wire::Produce> request = sender_.next_request()) {
+        while (std::optional<kafka_wire::ProduceRequest> request = sender_.next_request()) {
             if (request->acks != 0)
                 deadlines_.push_back(after(milliseconds(request->timeout_ms) + seconds(1)));
             MORTAR_TRY(leader_.send(fiber, std::move(*request)));
@@ -170,7 +171,7 @@ class KafkaProducer final : public KafkaEpisode {
             return faults_on() ? node_.scheduler().sleep_until(fiber, wake_at) : Result<void>();
         const MonoTime deadline = deadlines_.front();
         const auto response =
-            leader_.receive<kafka_wire::Produce>(fiber, std::min(deadline, wake_at));
+            leader_.receive<kafka_wire::ProduceRequest>(fiber, std::min(deadline, wake_at));
         if (response.is(ErrorCode::TIMED_OUT) && wake_at < deadline) return {};
         if (!response.ok()) return response.error();
         deadlines_.pop_front();
@@ -191,7 +192,7 @@ class KafkaProducer final : public KafkaEpisode {
                                         !state_.view.clocks_keep_margin;
             if (outcome.is_fatal && !may_be_deposed)
                 return make_error(ErrorCode::DAMAGED, "Produce gets the fatal Kafka error " +
-                                                          std::to_string(outcome.error));
+                                                          fmt::to_string(outcome.error));
             has_error = true;
             if (may_be_deposed || outcome.error == kafka_wire::NOT_LEADER_OR_FOLLOWER)
                 has_lost_leader = true;

@@ -5,25 +5,25 @@
 #include <algorithm>
 #include <utility>
 
-#include "sim/base/kafka_group_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
-Result<void> check_kafka_error(const char* api, std::int16_t error) {
-    constexpr std::int16_t RETRIABLE[] = {
-        3,    // UNKNOWN_TOPIC_OR_PARTITION
-        5,    // LEADER_NOT_AVAILABLE
-        6,    // NOT_LEADER_OR_FOLLOWER
-        7,    // REQUEST_TIMED_OUT
-        14,   // COORDINATOR_LOAD_IN_PROGRESS
-        15,   // COORDINATOR_NOT_AVAILABLE
-        16,   // NOT_COORDINATOR
-        19,   // NOT_ENOUGH_REPLICAS
-        20,   // NOT_ENOUGH_REPLICAS_AFTER_APPEND
-        41,   // NOT_CONTROLLER
-        56,   // KAFKA_STORAGE_ERROR
-        78,   // OFFSET_NOT_AVAILABLE
-        100,  // UNKNOWN_TOPIC_ID
+Result<void> check_kafka_error(const char* api, kafka_wire::Code error) {
+    constexpr kafka_wire::Code RETRIABLE[] = {
+        kafka_wire::UNKNOWN_TOPIC_OR_PARTITION,
+        kafka_wire::LEADER_NOT_AVAILABLE,
+        kafka_wire::NOT_LEADER_OR_FOLLOWER,
+        kafka_wire::REQUEST_TIMED_OUT,
+        kafka_wire::COORDINATOR_LOAD_IN_PROGRESS,
+        kafka_wire::COORDINATOR_NOT_AVAILABLE,
+        kafka_wire::NOT_COORDINATOR,
+        kafka_wire::NOT_ENOUGH_REPLICAS,
+        kafka_wire::NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+        kafka_wire::NOT_CONTROLLER,
+        kafka_wire::KAFKA_STORAGE_ERROR,
+        kafka_wire::Code{78},  // OFFSET_NOT_AVAILABLE
+        kafka_wire::UNKNOWN_TOPIC_ID,
     };
     if (error == kafka_wire::NO_ERROR) return {};
     const bool is_retriable = std::ranges::count(RETRIABLE, error) != 0;
@@ -39,9 +39,9 @@ Result<void> KafkaRoute::connect_to_leader(Fiber& fiber, KafkaConnection& connec
                                            const std::string& topic) {
     MORTAR_TRY(connect_to_any(fiber, connection));
     const auto metadata = MORTAR_TRY(ask_metadata(fiber, connection, {{topic}}));
-    MORTAR_TRY(check_kafka_error("Metadata", metadata.topics.at(0).error));
-    const kafka_wire::Metadata::Partition& first = metadata.topics.at(0).partitions.at(0);
-    MORTAR_TRY(check_kafka_error("Metadata", first.error));
+    MORTAR_TRY(check_kafka_error("Metadata", metadata.topics.at(0).code));
+    const kafka_wire::MetadataResponse::Partition& first = metadata.topics.at(0).partitions.at(0);
+    MORTAR_TRY(check_kafka_error("Metadata", first.code));
     return connect_to_node(fiber, connection, metadata, first.leader);
 }
 
@@ -51,9 +51,10 @@ Result<void> KafkaRoute::connect_to_coordinator(Fiber& fiber, KafkaConnection& c
     // Real clients refresh their metadata when they look for a coordinator.
     MORTAR_TRY(ask_metadata(fiber, connection, {}));
     const auto found =
-        MORTAR_TRY(connection.call(fiber, kafka_wire::FindCoordinator{{group}})).groups.at(0);
-    MORTAR_TRY(check_kafka_error("FindCoordinator", found.error));
-    return connect(fiber, connection, found.coordinator.address());
+        MORTAR_TRY(connection.call(fiber, kafka_wire::FindCoordinatorRequest{{group}}))
+            .coordinators.at(0);
+    MORTAR_TRY(check_kafka_error("FindCoordinator", found.status.code));
+    return connect(fiber, connection, kafka_wire::address_of(found.broker));
 }
 
 // An error code in a response leaves a real client's connection open.
@@ -63,23 +64,25 @@ void KafkaRoute::on_error(const Error& error) {
     connected_.clear();
 }
 
-Result<kafka_wire::Metadata::Response> KafkaRoute::ask_metadata(
-    Fiber& fiber, KafkaConnection& connection, std::vector<kafka_wire::Metadata::Asked> topics) {
-    auto metadata = MORTAR_TRY(connection.call(fiber, kafka_wire::Metadata{std::move(topics)}));
+Result<kafka_wire::MetadataResponse> KafkaRoute::ask_metadata(
+    Fiber& fiber, KafkaConnection& connection,
+    std::vector<kafka_wire::MetadataRequest::Topic> topics) {
+    auto metadata =
+        MORTAR_TRY(connection.call(fiber, kafka_wire::MetadataRequest{std::move(topics), false}));
     known_.clear();
-    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers)
-        known_.push_back(broker.endpoint.address());
+    for (const kafka_wire::BrokerAddress& broker : metadata.brokers)
+        known_.push_back(kafka_wire::address_of(broker));
     // Real clients stop using a broker that Metadata no longer lists.
     if (std::ranges::count(known_, connected_) == 0) connected_.clear();
     return metadata;
 }
 
 Result<void> KafkaRoute::connect_to_node(Fiber& fiber, KafkaConnection& connection,
-                                         const kafka_wire::Metadata::Response& metadata,
+                                         const kafka_wire::MetadataResponse& metadata,
                                          std::int32_t node_id) {
-    for (const kafka_wire::Metadata::Broker& broker : metadata.brokers) {
-        if (broker.endpoint.node_id == node_id)
-            return connect(fiber, connection, broker.endpoint.address());
+    for (const kafka_wire::BrokerAddress& broker : metadata.brokers) {
+        if (broker.node_id == node_id)
+            return connect(fiber, connection, kafka_wire::address_of(broker));
     }
     return make_error(ErrorCode::QUORUM_LOST, "Metadata lacks the leader's address");
 }

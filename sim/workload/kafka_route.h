@@ -13,7 +13,7 @@
 namespace mortar::sim {
 
 // OK for NO_ERROR. Otherwise QUORUM_LOST if Kafka's clients would try again, or DAMAGED.
-Result<void> check_kafka_error(const char* api, std::int16_t error);
+Result<void> check_kafka_error(const char* api, kafka_wire::Code error);
 
 class KafkaRoute {
   public:
@@ -29,10 +29,11 @@ class KafkaRoute {
     void on_error(const Error& error);
 
     // The steps of connect_to_leader, for a caller that examines the response itself.
-    Result<kafka_wire::Metadata::Response> ask_metadata(
-        Fiber& fiber, KafkaConnection& connection, std::vector<kafka_wire::Metadata::Asked> topics);
+    Result<kafka_wire::MetadataResponse> ask_metadata(
+        Fiber& fiber, KafkaConnection& connection,
+        std::vector<kafka_wire::MetadataRequest::Topic> topics);
     Result<void> connect_to_node(Fiber& fiber, KafkaConnection& connection,
-                                 const kafka_wire::Metadata::Response& metadata,
+                                 const kafka_wire::MetadataResponse& metadata,
                                  std::int32_t node_id);
 
   private:

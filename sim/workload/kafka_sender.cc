@@ -9,13 +9,13 @@ namespace {
 
 constexpr std::size_t KAFKA_IN_FLIGHT_MAX = 5;
 
-kafka_wire::Produce::Stored produce_result_of(const kafka_wire::Produce::Response& response,
-                                              const KafkaSender::Partition& partition) {
+kafka_wire::ProduceResponse::Partition produce_result_of(
+    const kafka_wire::ProduceResponse& response, const KafkaSender::Partition& partition) {
     for (const auto& topic : response.topics) {
-        for (const kafka_wire::Produce::Stored& each : topic.partitions)
+        for (const kafka_wire::ProduceResponse::Partition& each : topic.partitions)
             if (topic.name == partition.first && each.index == partition.second) return each;
     }
-    return {partition.second, kafka_wire::UNKNOWN_SERVER_ERROR};
+    return {partition.second, {}, {kafka_wire::UNKNOWN_SERVER_ERROR}};
 }
 
 }  // namespace
@@ -40,10 +40,10 @@ bool KafkaSender::is_idle() const {
            });
 }
 
-std::optional<kafka_wire::Produce> KafkaSender::next_request() {
+std::optional<kafka_wire::ProduceRequest> KafkaSender::next_request() {
     if (owes_new_epoch_ && in_flight_.empty()) raise_epoch();
     if (owes_new_epoch_ || in_flight_.size() >= KAFKA_IN_FLIGHT_MAX) return std::nullopt;
-    kafka_wire::Produce request{settings_.acks, settings_.timeout_ms};
+    kafka_wire::ProduceRequest request{{}, settings_.acks, settings_.timeout_ms};
     Request sent;
     for (auto& [partition, queue] : queues_) {
         const std::shared_ptr<Queued> next = next_to_send(queue);
@@ -74,16 +74,17 @@ std::shared_ptr<KafkaSender::Queued> KafkaSender::next_to_send(Queue& queue) con
 }
 
 std::vector<KafkaSender::Outcome> KafkaSender::on_response(
-    const kafka_wire::Produce::Response& response) {
+    const kafka_wire::ProduceResponse& response) {
     std::vector<Outcome> outcomes;
     for (const auto& [partition, queued] : in_flight_.front()) {
-        const kafka_wire::Produce::Stored result = produce_result_of(response, partition);
+        const kafka_wire::ProduceResponse::Partition result =
+            produce_result_of(response, partition);
         Queue& queue = queues_[partition];
         queued->is_in_flight = false;
-        const bool is_ok = result.error == kafka_wire::NO_ERROR;
-        outcomes.push_back({partition, result.error,
-                            result.base_offset + std::ssize(queued->batch.records),
-                            !is_ok && !can_retry(queue, *queued, result.error)});
+        const bool is_ok = result.status.code == kafka_wire::NO_ERROR;
+        outcomes.push_back({partition, result.status.code,
+                            result.offset + std::ssize(queued->batch.records),
+                            !is_ok && !can_retry(queue, *queued, result.status.code)});
         if (!is_ok) continue;
         // To librdkafka, it also acknowledges the batches before it.
         if (settings_.is_idempotent && settings_.library == Library::LIBRDKAFKA)
@@ -94,7 +95,7 @@ std::vector<KafkaSender::Outcome> KafkaSender::on_response(
     return outcomes;
 }
 
-bool KafkaSender::can_retry(Queue& queue, const Queued& failed, std::int16_t error) {
+bool KafkaSender::can_retry(Queue& queue, const Queued& failed, kafka_wire::Code error) {
     const bool is_librdkafka = settings_.library == Library::LIBRDKAFKA;
     queue.is_draining = settings_.is_idempotent && is_librdkafka;
     if (error != kafka_wire::OUT_OF_ORDER_SEQUENCE_NUMBER)

@@ -6,7 +6,7 @@
 #include <map>
 #include <memory>
 
-#include "sim/base/kafka_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/image/kafka_batch.h"
 
 namespace mortar::sim {
@@ -23,7 +23,7 @@ class KafkaSender {
     };
     struct Outcome {
         Partition partition;
-        std::int16_t error = kafka_wire::NO_ERROR;
+        kafka_wire::Code error = kafka_wire::NO_ERROR;
         std::int64_t end_offset = 0;  // without an error
         bool is_fatal = false;        // the application has lost its producer, or records
     };
@@ -40,8 +40,8 @@ class KafkaSender {
     bool is_idle() const;
 
     // Nothing if no batch may be sent now.
-    std::optional<kafka_wire::Produce> next_request();
-    std::vector<Outcome> on_response(const kafka_wire::Produce::Response& response);
+    std::optional<kafka_wire::ProduceRequest> next_request();
+    std::vector<Outcome> on_response(const kafka_wire::ProduceResponse& response);
     void on_disconnected();
     // As after the delivery timeout: drops all batches and raises the epoch. No request is in flight.
     void give_up();
@@ -60,7 +60,7 @@ class KafkaSender {
     using Request = std::vector<std::pair<Partition, std::shared_ptr<Queued>>>;
 
     std::shared_ptr<Queued> next_to_send(Queue& queue) const;
-    bool can_retry(Queue& queue, const Queued& failed, std::int16_t error);
+    bool can_retry(Queue& queue, const Queued& failed, kafka_wire::Code error);
     void number(Queue& queue, kafka_wire::Batch& batch) const;
     void raise_epoch();
 

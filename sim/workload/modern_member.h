@@ -2,23 +2,23 @@
 #pragma once
 
 #include "sim/base/kafka_calls.h"
-#include "sim/base/kafka_consumer_messages.h"
+#include "sim/base/kafka_codec.h"
 
 namespace mortar::sim {
 
 class ModernMember {
   public:
-    using Heartbeat = kafka_wire::ConsumerGroupHeartbeat;
+    using Heartbeat = kafka_wire::ConsumerGroupHeartbeatRequest;
 
     ModernMember(std::vector<std::string> topics, Duration rebalance_timeout)
         : topics_(std::move(topics)), rebalance_timeout_(rebalance_timeout) {}
 
     // It names only what has changed, unless the member joins or its last heartbeat has not succeeded.
-    Heartbeat request(const kafka_wire::Membership& member,
+    Heartbeat request(const kafka_wire::MemberClaim& member,
                       const kafka_wire::Topics<std::int32_t>& owned) {
-        Heartbeat heartbeat{member};
+        Heartbeat heartbeat{member.group, member.member, member.generation};
         const bool is_full =
-            !std::exchange(is_in_step_, false) || member.generation == Heartbeat::JOINS;
+            !std::exchange(is_in_step_, false) || member.generation == kafka_wire::JOIN_EPOCH;
         if (is_full) {
             heartbeat.rebalance_timeout_ms = static_cast<std::int32_t>(rebalance_timeout_.to_ms());
             heartbeat.topics = topics_;

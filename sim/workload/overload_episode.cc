@@ -75,9 +75,10 @@ class OverloadEpisode final : public KafkaEpisode {
         const kafka_wire::Batch batch{
             .records = {{"", next_value().append(bytes, '.'),
                          static_cast<std::int64_t>(node_.clock().wall_unix_ms())}}};
-        const kafka_wire::Produce request{-1,
-                                          static_cast<std::int32_t>(timeout.to_ms()),
-                                          {{TOPIC, {{0, kafka_wire::encode_batch(batch)}}}}};
+        const kafka_wire::ProduceRequest request{{},
+                                                 -1,
+                                                 static_cast<std::int32_t>(timeout.to_ms()),
+                                                 {{TOPIC, {{0, kafka_wire::encode_batch(batch)}}}}};
         const MonoTime sent_at = state_.world.now();
         const auto response = MORTAR_TRY(connection.call(fiber, request, timeout));
         MORTAR_TRY(check("Produce", kafka_wire::first_error_in(response)));

@@ -10,26 +10,26 @@ constexpr int FETCH_ROUNDS_MAX = 6;
 constexpr Duration FOLLOWER_ERROR_BACKOFF = milliseconds(200);
 constexpr std::int64_t BACKLOG_RECORDS_MIN = 32;
 
-KafkaPartitions partitions_in(const kafka_wire::Fetch& request) {
+KafkaPartitions partitions_in(const kafka_wire::FetchRequest& request) {
     KafkaPartitions partitions;
     for (const auto& topic : request.topics) {
-        for (const kafka_wire::Fetch::Partition& partition : topic.partitions)
+        for (const kafka_wire::FetchRequest::Partition& partition : topic.partitions)
             partitions.emplace(topic.name, partition.index);
     }
     return partitions;
 }
 
-bool shows_backlog(const kafka_wire::Fetch& request, const kafka_wire::Fetch::Response& response) {
+bool shows_backlog(const kafka_wire::FetchRequest& request,
+                   const kafka_wire::FetchResponse& response) {
     std::map<KafkaPartition, std::int64_t> offsets;
     for (const auto& topic : request.topics) {
-        for (const kafka_wire::Fetch::Partition& partition : topic.partitions)
+        for (const kafka_wire::FetchRequest::Partition& partition : topic.partitions)
             offsets[{topic.name, partition.index}] = partition.offset;
     }
     for (const auto& topic : response.topics) {
-        for (const kafka_wire::Fetch::Fetched& fetched : topic.partitions) {
+        for (const kafka_wire::FetchResponse::Partition& fetched : topic.partitions) {
             const auto asked = offsets.find({topic.name, fetched.index});
-            if (asked != offsets.end() &&
-                fetched.high_watermark >= asked->second + BACKLOG_RECORDS_MIN)
+            if (asked != offsets.end() && fetched.end >= asked->second + BACKLOG_RECORDS_MIN)
                 return true;
         }
     }
@@ -46,15 +46,15 @@ ReplicaFetcher::ReplicaFetcher(SimNode& node, Rng& rng, Options options)
     rack_ = rack_of(traits.below(3));
 }
 
-Result<kafka_wire::Fetch::Response> ReplicaFetcher::fetch(Fiber& fiber, KafkaConnection& leader,
-                                                          Fetch request) {
+Result<kafka_wire::FetchResponse> ReplicaFetcher::fetch(Fiber& fiber, KafkaConnection& leader,
+                                                        Fetch request) {
     if (std::exchange(leader_address_, leader.address()) != leader.address()) replicas_.clear();
-    if (leader.version_of(Fetch::API) < 11) replicas_.clear();
+    if (leader.version_of(kafka_wire::api::FETCH) < 11) replicas_.clear();
     if (options_.has_racks) request.rack = rack_;
-    Fetch::Response results;
+    kafka_wire::FetchResponse results;
     for (int round = 0; round < FETCH_ROUNDS_MAX; ++round) {
         const KafkaPartitions open = MORTAR_TRY(ask_once(fiber, leader, request, results));
-        if (open.empty() || results.error != kafka_wire::NO_ERROR) return results;
+        if (open.empty() || results.code != kafka_wire::NO_ERROR) return results;
         for (const auto& topic : std::exchange(request.topics, {})) {
             for (const Fetch::Partition& partition : topic.partitions) {
                 if (open.contains({topic.name, partition.index}))
@@ -69,7 +69,8 @@ Result<kafka_wire::Fetch::Response> ReplicaFetcher::fetch(Fiber& fiber, KafkaCon
 }
 
 Result<KafkaPartitions> ReplicaFetcher::ask_once(Fiber& fiber, KafkaConnection& leader,
-                                                 const Fetch& request, Fetch::Response& results) {
+                                                 const Fetch& request,
+                                                 kafka_wire::FetchResponse& results) {
     Fetch empty = request;
     empty.topics.clear();
     std::map<std::int32_t, Fetch> parts;
@@ -95,9 +96,9 @@ Result<KafkaPartitions> ReplicaFetcher::ask_once(Fiber& fiber, KafkaConnection& 
     for (const auto& [node_id, part] : parts) {
         Source& source = sources_[node_id];
         KafkaConnection& connection = node_id == LEADER ? leader : *source.connection;
-        const Result<Fetch::Response> response = sent.at(node_id).ok()
-                                                     ? connection.receive<Fetch>(fiber, deadline)
-                                                     : sent.at(node_id).error();
+        const Result<kafka_wire::FetchResponse> response =
+            sent.at(node_id).ok() ? connection.receive<Fetch>(fiber, deadline)
+                                  : sent.at(node_id).error();
         if (response.is(ErrorCode::MALFORMED_PAYLOAD)) return response.error();
         if (!response.ok() && node_id == LEADER) {
             at_leader = response.error();
@@ -110,10 +111,10 @@ Result<KafkaPartitions> ReplicaFetcher::ask_once(Fiber& fiber, KafkaConnection& 
         } else if (!source.session.on_response(*response) && node_id != LEADER) {
             open.merge(partitions_in(part));
         } else {
-            if (response->error != kafka_wire::NO_ERROR) results.error = response->error;
+            if (response->code != kafka_wire::NO_ERROR) results.code = response->code;
             if (node_id == LEADER) leader_has_backlog_ = shows_backlog(part, *response);
             for (const auto& topic : response->topics) {
-                for (const Fetch::Fetched& fetched : topic.partitions) {
+                for (const kafka_wire::FetchResponse::Partition& fetched : topic.partitions) {
                     if (take(node_id, {topic.name, fetched.index}, fetched)) {
                         kafka_wire::add_partition(results.topics, topic.name, fetched);
                     } else {
@@ -137,17 +138,17 @@ Result<void> ReplicaFetcher::send(Fiber& fiber, KafkaConnection& leader, std::in
             source.connection = std::make_unique<KafkaConnection>(node_, rng_);
         if (!source.connection->is_open())
             MORTAR_TRY(source.connection->open(fiber, address_of(node_id)));
-        const int version = leader.version_of(Fetch::API);
+        const int version = leader.version_of(kafka_wire::api::FETCH);
         source.connection->topic_ids() = leader.topic_ids();
-        source.connection->draw_version(Fetch::API, version, version);
+        source.connection->draw_version(kafka_wire::api::FETCH, version, version);
     }
     if (options_.uses_sessions) request = source.session.shorten(std::move(request));
     return (node_id == LEADER ? leader : *source.connection).send(fiber, std::move(request));
 }
 
 bool ReplicaFetcher::take(std::int32_t node_id, const KafkaPartition& partition,
-                          const Fetch::Fetched& fetched) {
-    if (fetched.error == kafka_wire::NO_ERROR && fetched.preferred_replica >= 0) {
+                          const kafka_wire::FetchResponse::Partition& fetched) {
+    if (fetched.code == kafka_wire::NO_ERROR && fetched.preferred_replica >= 0) {
         if (address_of(fetched.preferred_replica) == leader_address_) {
             replicas_.erase(partition);
         } else if (habit_ != Habit::IGNORES_REPLICAS) {
@@ -155,7 +156,7 @@ bool ReplicaFetcher::take(std::int32_t node_id, const KafkaPartition& partition,
         }
         return false;
     }
-    if (node_id == LEADER || fetched.error == kafka_wire::NO_ERROR) return true;
+    if (node_id == LEADER || fetched.code == kafka_wire::NO_ERROR) return true;
     if (habit_ == Habit::RETURNS_AFTER_ERRORS) {
         replicas_.erase(partition);
     } else {

@@ -22,13 +22,13 @@ class ReplicaFetcher {
     ReplicaFetcher(SimNode& node, Rng& rng, Options options);
 
     // The request names all partitions. The response has the results of all brokers, and no preferred replica.
-    Result<kafka_wire::Fetch::Response> fetch(Fiber& fiber, KafkaConnection& leader,
-                                              kafka_wire::Fetch request);
+    Result<kafka_wire::FetchResponse> fetch(Fiber& fiber, KafkaConnection& leader,
+                                            kafka_wire::FetchRequest request);
     // Is told the broker that a request is about to wait for, from 0, or nothing for the leader.
     std::function<void(std::optional<std::size_t>)> on_asking = nullptr;
 
   private:
-    using Fetch = kafka_wire::Fetch;
+    using Fetch = kafka_wire::FetchRequest;
     enum class Habit : std::uint8_t {
         RETURNS_AFTER_ERRORS,  // the Java client
         STAYS_AFTER_ERRORS,    // librdkafka
@@ -42,10 +42,11 @@ class ReplicaFetcher {
 
     // Returns the partitions that must be asked for again.
     Result<KafkaPartitions> ask_once(Fiber& fiber, KafkaConnection& leader, const Fetch& request,
-                                     Fetch::Response& results);
+                                     kafka_wire::FetchResponse& results);
     Result<void> send(Fiber& fiber, KafkaConnection& leader, std::int32_t node_id, Fetch request);
     // False if the partition must be asked for again.
-    bool take(std::int32_t node_id, const KafkaPartition& partition, const Fetch::Fetched& fetched);
+    bool take(std::int32_t node_id, const KafkaPartition& partition,
+              const kafka_wire::FetchResponse::Partition& fetched);
     std::string address_of(std::int32_t node_id) const;
 
     SimNode& node_;

@@ -1,7 +1,7 @@
 // An operator adds tokens to the token files of all nodes, and removes them from that of one node. All files on the disks still list
 // the first of them, so every restart, new disk and new node brings an old copy. The holder of a removed token tries every node.
 #include "core/base/hash.h"
-#include "sim/base/kafka_topic_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/checkers/access_checker.h"
 #include "sim/workload/episode.h"
 #include "sim/workload/episodes.h"
@@ -130,10 +130,10 @@ class RotationEpisode final : public Episode {
         KafkaConnection connection(node_, rng_);
         MORTAR_TRY(
             connection.open(fiber, kafka_address(broker.index(), state_.brokers.size()), token));
-        kafka_wire::CreateTopics request;
+        kafka_wire::CreateTopicsRequest request{.timeout_ms = kafka_wire::ADMIN_TIMEOUT_MS};
         request.topics.push_back({"by.a.removed.token", 1});
         const auto response = MORTAR_TRY(connection.call(fiber, request));
-        if (response.topics.at(0).error == kafka_wire::NO_ERROR) return {};
+        if (response.topics.at(0).status.code == kafka_wire::NO_ERROR) return {};
         return make_error(ErrorCode::NOT_AUTHORIZED);
     }
 

@@ -7,7 +7,7 @@
 
 #include "core/client/producer.h"
 #include "core/client/queries.h"
-#include "sim/base/kafka_share_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/base/required_uses.h"
 #include "sim/workload/drawn_settings.h"
 #include "sim/workload/kafka_episode.h"
@@ -58,8 +58,6 @@ class ShareResetEpisode final : public KafkaEpisode {
           producer_(env_, link_options(), {.delivery_timeout = patience()}) {}
 
   private:
-    using Session = kafka_wire::ShareSessionRequest;
-    using Heartbeat = kafka_wire::ConsumerGroupHeartbeat;
     static constexpr const char* TOPIC = "rewound";
     static constexpr const char* GROUP = "rewound-share";
     // Fewer than any limit on the locks of a partition, which the queue model does not know.
@@ -114,11 +112,11 @@ class ShareResetEpisode final : public KafkaEpisode {
 
     Result<void> connect(Fiber& fiber) {
         if (leader_.is_open()) return {};
-        leader_.draw_version(kafka_wire::Metadata::API, METADATA_WITH_IDS, METADATA_WITH_IDS);
+        leader_.draw_version(kafka_wire::api::METADATA, METADATA_WITH_IDS, METADATA_WITH_IDS);
         MORTAR_TRY(route_.connect_to_leader(fiber, leader_, TOPIC));
         const auto metadata = MORTAR_TRY(route_.ask_metadata(fiber, leader_, {{TOPIC}}));
         leader_.topic_ids().learn(TOPIC, metadata.topics.at(0).id);
-        return check("Metadata", metadata.topics.at(0).error);
+        return check("Metadata", metadata.topics.at(0).code);
     }
 
     // --- the operator
@@ -126,14 +124,14 @@ class ShareResetEpisode final : public KafkaEpisode {
     Result<bool> reset(Fiber& fiber, std::int64_t offset) {
         MORTAR_TRY(connect(fiber));
         const auto response = leader_.call(
-            fiber, kafka_wire::AlterShareGroupOffsets{GROUP, {{TOPIC, {{0, offset}}}}});
+            fiber, kafka_wire::AlterShareGroupOffsetsRequest{GROUP, {{TOPIC, {{0, offset}}}}});
         if (!response.ok()) {
             checker_.on_outcome_unknown(offset);
             return response.error();
         }
-        const std::int16_t error = response->error != kafka_wire::NO_ERROR
-                                       ? response->error
-                                       : response->topics.at(0).partitions.at(0).error;
+        const kafka_wire::Code error = response->status.code != kafka_wire::NO_ERROR
+                                           ? response->status.code
+                                           : response->topics.at(0).partitions.at(0).status.code;
         if (error == kafka_wire::NON_EMPTY_GROUP) {
             MORTAR_SOMETIMES(true, "share reset: it is refused because of a member");
             MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(100, 600))));
@@ -150,11 +148,12 @@ class ShareResetEpisode final : public KafkaEpisode {
     Result<bool> describe(Fiber& fiber) {
         MORTAR_TRY(connect(fiber));
         const auto response = MORTAR_TRY(
-            leader_.call(fiber, kafka_wire::DescribeShareGroupOffsets{{{GROUP, {{TOPIC, {0}}}}}}));
-        MORTAR_TRY(check("DescribeShareGroupOffsets", response.groups.at(0).error));
+            leader_.call(fiber, kafka_wire::DescribeShareGroupOffsetsRequest{
+                                    {{GROUP, kafka_wire::Topics<std::int32_t>{{TOPIC, {0}}}}}}));
+        MORTAR_TRY(check("DescribeShareGroupOffsets", response.groups.at(0).status.code));
         const auto& start = response.groups.at(0).topics.at(0).partitions.at(0);
-        MORTAR_TRY(check("DescribeShareGroupOffsets", start.error));
-        checker_.on_described(start.offset);
+        MORTAR_TRY(check("DescribeShareGroupOffsets", start.status.code));
+        checker_.on_described(start.start_offset);
         return true;
     }
 
@@ -163,19 +162,20 @@ class ShareResetEpisode final : public KafkaEpisode {
     Result<void> work(Fiber& fiber) {
         const std::string member = next_value();
         const MonoTime sent_at = state_.world.now();
-        const auto joined = MORTAR_TRY(
-            leader_.call(fiber, kafka_wire::ShareGroupHeartbeat{GROUP, member, Heartbeat::JOINS,
-                                                                std::vector<std::string>{TOPIC}}));
-        MORTAR_TRY(check("ShareGroupHeartbeat", joined.error));
+        const auto joined = MORTAR_TRY(leader_.call(
+            fiber,
+            kafka_wire::ShareGroupHeartbeatRequest{
+                GROUP, member, kafka_wire::JOIN_EPOCH, {}, std::vector<std::string>{TOPIC}}));
+        MORTAR_TRY(check("ShareGroupHeartbeat", joined.status.code));
         // The margin is for the drift of the leader's clock.
         if (is_use_recorded()) checker_.on_member_heard(sent_at + session_timeout_ * 3 / 4);
-        std::int32_t session_epoch = Session::OPENS;
+        std::int32_t session_epoch = kafka_wire::OPEN_SESSION_EPOCH;
         for (std::int64_t left = rng_.between(1, 4); left > 0; --left)
             MORTAR_TRY(take_some(fiber, member, session_epoch));
         if (rng_.one_in(4)) return make_error(ErrorCode::QUORUM_LOST, "the member crashes");
         checker_.on_member_leaving();
-        MORTAR_TRY(
-            leader_.call(fiber, kafka_wire::ShareGroupHeartbeat{GROUP, member, Heartbeat::LEAVES}));
+        MORTAR_TRY(leader_.call(
+            fiber, kafka_wire::ShareGroupHeartbeatRequest{GROUP, member, kafka_wire::LEAVE_EPOCH}));
         // That ends its session, with the records that it still holds.
         disconnect();
         return {};
@@ -198,27 +198,31 @@ class ShareResetEpisode final : public KafkaEpisode {
     }
 
     Result<void> take_some(Fiber& fiber, const std::string& member, std::int32_t& session_epoch) {
-        kafka_wire::ShareFetch fetch{{GROUP, member, session_epoch++, false, {{TOPIC, {{0}}}}}};
+        kafka_wire::ShareFetchRequest fetch{
+            {GROUP, member, session_epoch++, false, {{TOPIC, {{0}}}}}};
         fetch.wait_ms_max = 200;
+        fetch.bytes_min = 1;
+        fetch.bytes_max = 1 << 20;
         fetch.count_max = static_cast<std::int32_t>(rng_.between(1, 8));
         const auto response = MORTAR_TRY(leader_.call(fiber, fetch));
-        MORTAR_TRY(check("ShareFetch", response.error));
-        std::vector<Session::Acknowledgement> answers;
+        MORTAR_TRY(check("ShareFetch", response.status.code));
+        std::vector<kafka_wire::ShareRequest::Acknowledgement> answers;
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::ShareFetch::Fetched& fetched : topic.partitions) {
-                for (const kafka_wire::ShareFetch::Acquired& range : fetched.acquired) {
+            for (const kafka_wire::ShareResponse::Partition& fetched : topic.partitions) {
+                for (const kafka_wire::ShareResponse::Acquired& range : fetched.acquired) {
                     has_worked_ = true;
                     if (rng_.one_in(5)) continue;  // it keeps them
                     answers.push_back({range.first_offset,
                                        range.last_offset,
-                                       {rng_.one_in(5) ? Session::RELEASE : Session::ACCEPT}});
+                                       {rng_.one_in(5) ? kafka_wire::AcknowledgeType::RELEASE
+                                                       : kafka_wire::AcknowledgeType::ACCEPT}});
                 }
             }
         }
         if (answers.empty()) return {};
-        const kafka_wire::ShareAcknowledge request{
+        const kafka_wire::ShareAcknowledgeRequest request{
             {GROUP, member, session_epoch++, false, {{TOPIC, {{0, std::move(answers)}}}}}};
-        return check("ShareAcknowledge", MORTAR_TRY(leader_.call(fiber, request)).error);
+        return check("ShareAcknowledge", MORTAR_TRY(leader_.call(fiber, request)).status.code);
     }
 
     ShareResetChecker& checker_;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <array>
 
-#include "sim/base/kafka_share_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/image/kafka_batch.h"
 #include "sim/workload/job_queue.h"
 #include "sim/workload/kafka_episode.h"
@@ -21,9 +21,9 @@ class ShareWorker final : public KafkaEpisode {
           count_max_(std::array{500, 500, 1, 5}.at(rng_.below(4))) {}
 
   private:
-    using Session = kafka_wire::ShareSessionRequest;
+    using Session = kafka_wire::ShareRequest;
     // By partition and offset.
-    using Answers = std::map<std::pair<std::int32_t, std::int64_t>, std::int8_t>;
+    using Answers = std::map<std::pair<std::int32_t, std::int64_t>, kafka_wire::AcknowledgeType>;
     static constexpr Duration HEARTBEAT_EVERY = seconds(1);
     static constexpr int METADATA_WITH_IDS = 12;  // a version
 
@@ -45,7 +45,7 @@ class ShareWorker final : public KafkaEpisode {
 
     void disconnect() override {
         leader_.close();
-        session_epoch_ = Session::OPENS;
+        session_epoch_ = kafka_wire::OPEN_SESSION_EPOCH;
         answers_.clear();
         report_.is_idle = false;
     }
@@ -53,7 +53,7 @@ class ShareWorker final : public KafkaEpisode {
     void restart() {
         disconnect();
         member_id_ = next_value();
-        member_epoch_ = kafka_wire::ConsumerGroupHeartbeat::JOINS;
+        member_epoch_ = kafka_wire::JOIN_EPOCH;
         assigned_.clear();
     }
 
@@ -66,29 +66,33 @@ class ShareWorker final : public KafkaEpisode {
     }
 
     Result<void> connect(Fiber& fiber) {
-        leader_.draw_version(kafka_wire::Metadata::API, METADATA_WITH_IDS, METADATA_WITH_IDS);
+        leader_.draw_version(kafka_wire::api::METADATA, METADATA_WITH_IDS, METADATA_WITH_IDS);
         MORTAR_TRY(route_.connect_to_leader(fiber, leader_, JobQueue::TOPIC));
         const auto metadata = MORTAR_TRY(route_.ask_metadata(fiber, leader_, {{JobQueue::TOPIC}}));
         leader_.topic_ids().learn(JobQueue::TOPIC, metadata.topics.at(0).id);
-        return check("Metadata", metadata.topics.at(0).error);
+        return check("Metadata", metadata.topics.at(0).code);
     }
 
     Result<void> heartbeat(Fiber& fiber) {
-        const auto response = MORTAR_TRY(leader_.call(
-            fiber, kafka_wire::ShareGroupHeartbeat{JobQueue::SHARE_GROUP, member_id_, member_epoch_,
-                                                   std::vector<std::string>{JobQueue::TOPIC}}));
-        if (response.error == kafka_wire::UNKNOWN_MEMBER_ID ||
-            response.error == kafka_wire::FENCED_MEMBER_EPOCH) {
-            member_epoch_ = kafka_wire::ConsumerGroupHeartbeat::JOINS;
+        const auto response =
+            MORTAR_TRY(leader_.call(fiber, kafka_wire::ShareGroupHeartbeatRequest{
+                                               JobQueue::SHARE_GROUP,
+                                               member_id_,
+                                               member_epoch_,
+                                               {},
+                                               std::vector<std::string>{JobQueue::TOPIC}}));
+        if (response.status.code == kafka_wire::UNKNOWN_MEMBER_ID ||
+            response.status.code == kafka_wire::FENCED_MEMBER_EPOCH) {
+            member_epoch_ = kafka_wire::JOIN_EPOCH;
             return make_error(ErrorCode::QUORUM_LOST, "the member must join again");
         }
         // Processes that have crashed stay members until their sessions end.
-        if (response.error == kafka_wire::GROUP_MAX_SIZE_REACHED)
+        if (response.status.code == kafka_wire::GROUP_MAX_SIZE_REACHED)
             return make_error(ErrorCode::QUORUM_LOST, "the group is full");
-        MORTAR_TRY(check("ShareGroupHeartbeat", response.error));
-        member_epoch_ = response.epoch;
+        MORTAR_TRY(check("ShareGroupHeartbeat", response.status.code));
+        member_epoch_ = response.member_epoch;
         heartbeat_at_ = after(HEARTBEAT_EVERY);
-        if (response.assignment) assigned_ = to_partition_set(*response.assignment);
+        if (response.assignment) assigned_ = to_partition_set(response.assignment->topics);
         return {};
     }
 
@@ -98,18 +102,20 @@ class ShareWorker final : public KafkaEpisode {
     Session next_request(Answers& sent) {
         sent = std::exchange(answers_, {});
         Session request{JobQueue::SHARE_GROUP, member_id_, session_epoch_++};
-        std::map<std::int32_t, std::vector<Session::Acknowledgement>> ranges;
+        std::map<std::int32_t, std::vector<kafka_wire::ShareRequest::Acknowledgement>> ranges;
         for (const auto& [place, type] : sent) {
-            queue_->checkers.on_share_answer(queue_->topic_id, place.first, place.second, type);
-            std::vector<Session::Acknowledgement>& of_partition = ranges[place.first];
+            queue_->checkers.on_share_answer(queue_->topic_id, place.first, place.second,
+                                             std::to_underlying(type));
+            std::vector<kafka_wire::ShareRequest::Acknowledgement>& of_partition =
+                ranges[place.first];
             if (of_partition.empty() || of_partition.back().last_offset + 1 != place.second)
                 of_partition.push_back({place.second});
             of_partition.back().last_offset = place.second;
             of_partition.back().types.push_back(type);
-            request.renews = request.renews || type == Session::RENEW;
+            request.renews = request.renews || type == kafka_wire::AcknowledgeType::RENEW;
         }
         for (auto& [index, of_partition] : ranges) {
-            for (Session::Acknowledgement& range : of_partition) {
+            for (kafka_wire::ShareRequest::Acknowledgement& range : of_partition) {
                 if (std::ranges::count(range.types, range.types[0]) == std::ssize(range.types))
                     range.types.resize(1);
             }
@@ -119,7 +125,7 @@ class ShareWorker final : public KafkaEpisode {
         return request;
     }
 
-    static Result<void> check_session(const char* api, std::int16_t error) {
+    static Result<void> check_session(const char* api, kafka_wire::Code error) {
         if (error == kafka_wire::SHARE_SESSION_NOT_FOUND ||
             error == kafka_wire::INVALID_SHARE_SESSION_EPOCH ||
             error == kafka_wire::UNKNOWN_MEMBER_ID)
@@ -139,13 +145,13 @@ class ShareWorker final : public KafkaEpisode {
                 group_id_};
     }
 
-    Result<void> on_answered(const Answers& sent, std::int32_t partition, std::int16_t error) {
+    Result<void> on_answered(const Answers& sent, std::int32_t partition, kafka_wire::Code error) {
         MORTAR_SOMETIMES(error == kafka_wire::INVALID_RECORD_STATE,
                          "queue: a share worker's acknowledgement comes too late");
         if (error == kafka_wire::INVALID_RECORD_STATE) return {};
         MORTAR_TRY(check_session("an acknowledgement", error));
         for (const auto& [place, type] : sent) {
-            if (place.first != partition || type != Session::ACCEPT) continue;
+            if (place.first != partition || type != kafka_wire::AcknowledgeType::ACCEPT) continue;
             const GroupPartition where = place_of(partition);
             if (where.group_id == GroupId()) continue;  // every broker is down
             queue_->checkers.on_acknowledged(
@@ -156,24 +162,26 @@ class ShareWorker final : public KafkaEpisode {
 
     Result<void> acknowledge(Fiber& fiber, bool closes) {
         Answers sent;
-        kafka_wire::ShareAcknowledge request{next_request(sent)};
-        if (closes) request.session_epoch = Session::CLOSES;
+        kafka_wire::ShareAcknowledgeRequest request{next_request(sent)};
+        if (closes) request.session_epoch = kafka_wire::CLOSE_SESSION_EPOCH;
         const auto response = MORTAR_TRY(leader_.call(fiber, request));
-        MORTAR_TRY(check_session("ShareAcknowledge", response.error));
-        if (closes) session_epoch_ = Session::OPENS;
+        MORTAR_TRY(check_session("ShareAcknowledge", response.status.code));
+        if (closes) session_epoch_ = kafka_wire::OPEN_SESSION_EPOCH;
         for (const auto& topic : response.topics) {
-            for (const auto& [index, error] : topic.partitions)
-                MORTAR_TRY(on_answered(sent, index, error));
+            for (const auto& result : topic.partitions)
+                MORTAR_TRY(on_answered(sent, result.index, result.acknowledged.code));
         }
         return {};
     }
 
     Result<void> fetch(Fiber& fiber) {
         Answers sent;
-        kafka_wire::ShareFetch request{next_request(sent)};
+        kafka_wire::ShareFetchRequest request{next_request(sent)};
         request.wait_ms_max = 1'000;
+        request.bytes_min = 1;
+        request.bytes_max = 1 << 20;
         request.count_max = count_max_;
-        request.limits_records = rng_.one_in(2);
+        if (rng_.one_in(2)) request.mode = kafka_wire::ShareFetchRequest::AcquireMode::RECORD_LIMIT;
         if (at_times(8)) request.bytes_max = static_cast<std::int32_t>(rng_.between(1, 500));
         for (const auto& [topic, index] : assigned_) {
             if (sent.lower_bound({index, 0}) == sent.lower_bound({index + 1, 0}))
@@ -182,12 +190,12 @@ class ShareWorker final : public KafkaEpisode {
         report_.is_idle = sent.empty() && assigned_.size() == queue_->partition_count;
         const auto response = MORTAR_TRY(leader_.call(fiber, request, seconds(1)));
         report_.is_idle = false;
-        MORTAR_TRY(check_session("ShareFetch", response.error));
+        MORTAR_TRY(check_session("ShareFetch", response.status.code));
         std::vector<Job> jobs;
         for (const auto& topic : response.topics) {
-            for (const kafka_wire::ShareFetch::Fetched& fetched : topic.partitions) {
-                MORTAR_TRY(on_answered(sent, fetched.index, fetched.acknowledge_error));
-                MORTAR_TRY(check("ShareFetch", fetched.error));
+            for (const kafka_wire::ShareResponse::Partition& fetched : topic.partitions) {
+                MORTAR_TRY(on_answered(sent, fetched.index, fetched.acknowledged.code));
+                MORTAR_TRY(check("ShareFetch", fetched.fetched.code));
                 MORTAR_TRY(take(fetched, jobs));
             }
         }
@@ -202,7 +210,7 @@ class ShareWorker final : public KafkaEpisode {
     };
 
     // An acquired offset without a record is a gap. The broker must not lease a message and leave it out.
-    Result<void> take(const kafka_wire::ShareFetch::Fetched& fetched, std::vector<Job>& jobs) {
+    Result<void> take(const kafka_wire::ShareResponse::Partition& fetched, std::vector<Job>& jobs) {
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "an acquired batch");
         std::map<std::int64_t, const kafka_wire::Record*> records;
@@ -214,7 +222,7 @@ class ShareWorker final : public KafkaEpisode {
         const GroupPartition where = place_of(fetched.index);
         const ReadIsolation isolation =
             queue_->reads_committed ? ReadIsolation::COMMITTED : ReadIsolation::UNCOMMITTED;
-        for (const kafka_wire::ShareFetch::Acquired& range : fetched.acquired) {
+        for (const kafka_wire::ShareResponse::Acquired& range : fetched.acquired) {
             MORTAR_SOMETIMES(true, "queue: a share worker acquires a record");
             MORTAR_SOMETIMES(range.delivery_count > 1, "queue: a share worker gets a record again");
             for (std::int64_t offset = range.first_offset; offset <= range.last_offset; ++offset) {
@@ -222,7 +230,7 @@ class ShareWorker final : public KafkaEpisode {
                 const auto record = records.find(offset);
                 if (record == records.end()) {
                     queue_->checkers.on_acquired_gap(where, sequence, isolation);
-                    answers_[{fetched.index, offset}] = Session::GAP;
+                    answers_[{fetched.index, offset}] = kafka_wire::AcknowledgeType::GAP;
                     continue;
                 }
                 queue_->checkers.on_received(where, sequence, record->second->digest(), isolation);
@@ -247,9 +255,9 @@ class ShareWorker final : public KafkaEpisode {
                 MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, job_ms_max_))));
             }
             if (at_times(50)) continue;  // it forgets the job
-            answers_[job.place] = at_times(8)    ? Session::RELEASE
-                                  : at_times(25) ? Session::REJECT
-                                                 : Session::ACCEPT;
+            answers_[job.place] = at_times(8)    ? kafka_wire::AcknowledgeType::RELEASE
+                                  : at_times(25) ? kafka_wire::AcknowledgeType::REJECT
+                                                 : kafka_wire::AcknowledgeType::ACCEPT;
         }
         return {};
     }
@@ -257,8 +265,9 @@ class ShareWorker final : public KafkaEpisode {
     // For about as long as its lock lasts.
     Result<void> hang(Fiber& fiber, const Job& job) {
         MORTAR_TRY(sleep(fiber, queue_->lease * rng_.between(3, 12) / 10));
-        if (leader_.version_of(kafka_wire::ShareAcknowledge::API) >= Session::RENEWALS_SINCE) {
-            answers_[job.place] = Session::RENEW;
+        if (leader_.version_of(kafka_wire::api::SHARE_ACKNOWLEDGE) >=
+            kafka_wire::SHARE_RENEWALS_SINCE) {
+            answers_[job.place] = kafka_wire::AcknowledgeType::RENEW;
             MORTAR_TRY(acknowledge(fiber, false));
         }
         return sleep(fiber, queue_->lease * rng_.between(3, 12) / 10);
@@ -273,7 +282,7 @@ class ShareWorker final : public KafkaEpisode {
     MonoTime heartbeat_at_;
     KafkaPartitions assigned_;
     GroupId group_id_;  // of its share queue
-    std::int32_t session_epoch_ = Session::OPENS;
+    std::int32_t session_epoch_ = kafka_wire::OPEN_SESSION_EPOCH;
     Answers answers_;  // that are still to be sent
 };
 

@@ -77,15 +77,16 @@ Result<void> TableClient::publish(Fiber& fiber, const std::vector<TableWrite>& w
 }
 
 Result<void> TableClient::produce(Fiber& fiber, const std::vector<TableWrite>& writes) {
-    const auto init = [&]() -> Result<std::int16_t> {
-        const auto given = MORTAR_TRY(kafka_.call(fiber, kafka_wire::InitProducerId{}));
+    const auto init = [&]() -> Result<kafka_wire::Code> {
+        const auto given = MORTAR_TRY(kafka_.call(
+            fiber, kafka_wire::InitProducerIdRequest{.transaction_timeout_ms = INT32_MAX}));
         kafka_producer_id_ = given.producer_id;
-        return given.error;
+        return given.code;
     };
     if (kafka_producer_id_ < 0) MORTAR_TRY(ask_kafka(fiber, init));
     const auto partition = static_cast<std::uint16_t>(rng_.below(partition_count()));
     const bool has_zstd =
-        kafka_.version_of(kafka_wire::Produce::API) >= kafka_wire::PRODUCE_VERSION_OF_ZSTD;
+        kafka_.version_of(kafka_wire::api::PRODUCE) >= kafka_wire::PRODUCE_VERSION_OF_ZSTD;
     kafka_wire::Batch batch{kafka_producer_id_, 0, kafka_sequences_[partition]};
     batch.codec = static_cast<kafka_wire::Codec>(rng_.between(0, has_zstd ? 4 : 3));
     for (const TableWrite& write : writes) {
@@ -94,15 +95,15 @@ Result<void> TableClient::produce(Fiber& fiber, const std::vector<TableWrite>& w
         if (rng_.one_in(4)) batch.records.back().headers.emplace_back("row", write.value);
         ++kafka_sequences_[partition];
     }
-    kafka_wire::Produce request{.timeout_ms = 3'000};
+    kafka_wire::ProduceRequest request{.acks = -1, .timeout_ms = 3'000};
     kafka_wire::add_partition(request.topics, TOPIC, {partition, kafka_wire::encode_batch(batch)});
-    return ask_kafka(fiber, [&]() -> Result<std::int16_t> {
+    return ask_kafka(fiber, [&]() -> Result<kafka_wire::Code> {
         const auto stored = MORTAR_TRY(kafka_.call(fiber, request)).topics.at(0).partitions.at(0);
-        if (stored.error != kafka_wire::NO_ERROR) return stored.error;
-        auto sequence = static_cast<std::uint64_t>(stored.base_offset);
+        if (stored.status.code != kafka_wire::NO_ERROR) return stored.status.code;
+        auto sequence = static_cast<std::uint64_t>(stored.offset);
         for (const TableWrite& write : writes)
             histories_[partition].add(++sequence, write);
-        return stored.error;
+        return stored.status.code;
     });
 }
 
@@ -168,17 +169,18 @@ Result<void> TableClient::read_natively(Fiber& fiber, Scan& scan, bool is_short)
 
 Result<void> TableClient::fetch(Fiber& fiber, Scan& scan, bool is_short) {
     const auto offset = static_cast<std::int64_t>(scan.next) - 1;
-    kafka_wire::Fetch request{
+    kafka_wire::FetchRequest request{
         .wait_ms_max = 50,
+        .bytes_min = 1,
         .bytes_max = static_cast<std::int32_t>(is_short ? rng_.between(1, 3'000) : 1 << 20),
         .isolation_level = static_cast<std::int8_t>(rng_.below(2))};
     kafka_wire::add_partition(request.topics, TOPIC, {scan.partition, offset, request.bytes_max});
-    kafka_wire::Fetch::Fetched fetched;
-    const auto attempt = [&]() -> Result<std::int16_t> {
+    kafka_wire::FetchResponse::Partition fetched;
+    const auto attempt = [&]() -> Result<kafka_wire::Code> {
         auto response = MORTAR_TRY(fetcher_.fetch(fiber, kafka_, request));
-        if (response.error != kafka_wire::NO_ERROR) return response.error;
+        if (response.code != kafka_wire::NO_ERROR) return response.code;
         fetched = std::move(response.topics.at(0).partitions.at(0));
-        return fetched.error;
+        return fetched.code;
     };
     MORTAR_TRY(ask_kafka(fiber, attempt));
     const auto batches = kafka_wire::decode_batches(fetched.batches);
@@ -195,10 +197,10 @@ Result<void> TableClient::fetch(Fiber& fiber, Scan& scan, bool is_short) {
 }
 
 Result<void> TableClient::ask_kafka(Fiber& fiber,
-                                    const std::function<Result<std::int16_t>()>& attempt) {
+                                    const std::function<Result<kafka_wire::Code>()>& attempt) {
     const auto ask = [&]() -> Result<void> {
         if (!kafka_.is_open()) MORTAR_TRY(route_.connect_to_leader(fiber, kafka_, TOPIC));
-        const std::int16_t error = MORTAR_TRY(attempt());
+        const kafka_wire::Code error = MORTAR_TRY(attempt());
         if (error == kafka_wire::OFFSET_OUT_OF_RANGE) return make_error(ErrorCode::OUT_OF_RANGE);
         // A deposed leader that still believes in its lease may lack the previous batch.
         if (error == kafka_wire::OUT_OF_ORDER_SEQUENCE_NUMBER)

@@ -65,7 +65,7 @@ class TableClient {
     Result<void> read_natively(Fiber& fiber, Scan& scan, bool is_short);
     Result<void> fetch(Fiber& fiber, Scan& scan, bool is_short);
     // Repeats `attempt` until it gives no Kafka error, or OFFSET_OUT_OF_RANGE.
-    Result<void> ask_kafka(Fiber& fiber, const std::function<Result<std::int16_t>()>& attempt);
+    Result<void> ask_kafka(Fiber& fiber, const std::function<Result<kafka_wire::Code>()>& attempt);
 
     client::ClientEnv env_;
     Rng& rng_;

@@ -4,8 +4,8 @@
 
 #include "core/client/queries.h"
 #include "sim/base/fetch_plan.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/base/kafka_isolation.h"
-#include "sim/base/kafka_topic_messages.h"
 #include "sim/workload/drawn_settings.h"
 #include "sim/workload/replica_fetcher.h"
 #include "sim/workload/transaction_pipeline.h"
@@ -22,7 +22,7 @@ class PipelineAuditor final : public PipelineClient {
     static constexpr const char* NATIVE_GROUP = "auditors";
     static constexpr const char* KAFKA_READER = "a read_committed consumer";
     static constexpr const char* NATIVE_READER = "a native reader";
-    using Fetch = kafka_wire::Fetch;
+    using Fetch = kafka_wire::FetchRequest;
 
     Result<void> run(Fiber& fiber) override {
         MORTAR_TRY(repeat(fiber, "create its topics", [&] { return create_topics(fiber); }));
@@ -40,20 +40,22 @@ class PipelineAuditor final : public PipelineClient {
 
     Result<bool> create_topics(Fiber& fiber) {
         MORTAR_TRY(connect_to_leader(fiber, leader_));
-        kafka_wire::CreateTopics request{
-            {{Pipeline::TABLE, 1},
-             {Pipeline::BRIEF, 1},
-             {Pipeline::INPUT, Pipeline::TASK_COUNT},
-             {Pipeline::OUTPUT, PipelineInput::OUTPUT_PARTITION_COUNT}}};
-        request.topics[0].settings = {{"cleanup.policy", "compact"}, {"segment.ms", "1000"}};
-        request.topics[1].settings = {{"retention.ms", "1000"}};
-        for (kafka_wire::CreateTopics::Topic& topic : request.topics)
+        kafka_wire::CreateTopicsRequest request{
+            .topics = {{Pipeline::TABLE, 1},
+                       {Pipeline::BRIEF, 1},
+                       {Pipeline::INPUT, Pipeline::TASK_COUNT},
+                       {Pipeline::OUTPUT, PipelineInput::OUTPUT_PARTITION_COUNT}},
+            .timeout_ms = kafka_wire::ADMIN_TIMEOUT_MS};
+        request.topics[0].configs = {{.name = "cleanup.policy", .value = "compact"},
+                                     {.name = "segment.ms", .value = "1000"}};
+        request.topics[1].configs = {{.name = "retention.ms", .value = "1000"}};
+        for (kafka_wire::CreateTopicsRequest::Topic& topic : request.topics)
             std::ranges::move(draw_topic_settings(state_.params, rng_),
-                              std::back_inserter(topic.settings));
+                              std::back_inserter(topic.configs));
         const auto response = MORTAR_TRY(leader_.call(fiber, request));
         for (const auto& created : response.topics) {
-            if (created.error != kafka_wire::TOPIC_ALREADY_EXISTS)
-                MORTAR_TRY(check("CreateTopics", created.error));
+            if (created.status.code != kafka_wire::TOPIC_ALREADY_EXISTS)
+                MORTAR_TRY(check("CreateTopics", created.status.code));
         }
         return true;
     }
@@ -63,16 +65,19 @@ class PipelineAuditor final : public PipelineClient {
         bool is_at_end = pipeline_->processor_count == 0;
         MORTAR_TRY(connect_to_leader(fiber, leader_));
         if (faults_on() && rng_.one_in(4)) MORTAR_TRY(fetch_anywhere(fiber));
-        Fetch request{300, 1, draw_limit(), kafka_wire::READ_COMMITTED};
+        Fetch request{.wait_ms_max = 300,
+                      .bytes_min = 1,
+                      .bytes_max = draw_limit(),
+                      .isolation_level = kafka_wire::READ_COMMITTED};
         for (const auto& [partition, offset] : positions_)
             kafka_wire::add_partition(request.topics, partition.first,
                                       {partition.second, offset, draw_limit()});
         const auto response = MORTAR_TRY(fetcher_.fetch(fiber, leader_, request));
-        MORTAR_TRY(check("Fetch", response.error));
-        for (const auto& [topic, partitions] : response.topics) {
-            for (const Fetch::Fetched& fetched : partitions) {
+        MORTAR_TRY(check("Fetch", response.code));
+        for (const auto& [topic, partitions, topic_id] : response.topics) {
+            for (const kafka_wire::FetchResponse::Partition& fetched : partitions) {
                 MORTAR_TRY(take(fiber, {topic, fetched.index}, fetched));
-                if (positions_[{topic, fetched.index}] != fetched.high_watermark) is_at_end = false;
+                if (positions_[{topic, fetched.index}] != fetched.end) is_at_end = false;
             }
         }
         MORTAR_TRY(sleep(fiber, milliseconds(rng_.between(0, 200))));
@@ -84,15 +89,15 @@ class PipelineAuditor final : public PipelineClient {
     }
 
     Result<void> take(Fiber& fiber, const KafkaPartition& partition,
-                      const Fetch::Fetched& fetched) {
+                      const kafka_wire::FetchResponse::Partition& fetched) {
         const std::string& topic = partition.first;
         std::int64_t& position = positions_[partition];
-        if (fetched.error == kafka_wire::OFFSET_OUT_OF_RANGE) {
+        if (fetched.code == kafka_wire::OFFSET_OUT_OF_RANGE) {
             position = std::max(
                 position, MORTAR_TRY(list_offset(fiber, partition, kafka_wire::EARLIEST_TIME)));
             return {};
         }
-        MORTAR_TRY(check("Fetch", fetched.error));
+        MORTAR_TRY(check("Fetch", fetched.code));
         const auto batches = kafka_wire::decode_batches(fetched.batches);
         if (!batches) return make_error(ErrorCode::MALFORMED_PAYLOAD, "a fetched batch");
         kafka_wire::BatchFilter filter(fetched.aborted);
@@ -111,13 +116,14 @@ class PipelineAuditor final : public PipelineClient {
 
     // Also from inside a transaction, and from what was compacted or trimmed since.
     Result<void> fetch_anywhere(Fiber& fiber) {
-        leader_.draw_version(Fetch::API, Fetch::API.version_min, Fetch::API.topic_ids_since - 1);
+        leader_.draw_version(kafka_wire::api::FETCH, kafka_wire::api::FETCH.version_min,
+                             kafka_wire::api::FETCH.topic_ids_since - 1);
         const KafkaPartition& partition =
             std::next(positions_.begin(), rng_.between(0, std::ssize(positions_) - 1))->first;
         const std::int64_t start =
             MORTAR_TRY(list_offset(fiber, partition, kafka_wire::EARLIEST_TIME));
         const std::int64_t end = MORTAR_TRY(list_offset(fiber, partition, kafka_wire::LATEST_TIME));
-        Fetch request{.bytes_max = 2'000};
+        Fetch request{.bytes_min = 1, .bytes_max = 2'000};
         if (!rng_.one_in(4)) request.isolation_level = kafka_wire::READ_COMMITTED;
         kafka_wire::add_partition(
             request.topics, partition.first,
@@ -128,10 +134,12 @@ class PipelineAuditor final : public PipelineClient {
 
     Result<std::int64_t> list_offset(Fiber& fiber, const KafkaPartition& partition,
                                      std::int64_t time) {
-        const kafka_wire::ListOffsets request{{{partition.first, {{partition.second, time}}}},
-                                              kafka_wire::READ_COMMITTED};
+        const kafka_wire::ListOffsetsRequest request{
+            {{partition.first, {{partition.second, time}}}},
+            kafka_wire::READ_COMMITTED,
+            kafka_wire::LIST_TIMEOUT_MS};
         const auto listed = MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
-        MORTAR_TRY(check("ListOffsets", listed.error));
+        MORTAR_TRY(check("ListOffsets", listed.code));
         return listed.offset;
     }
 

@@ -16,9 +16,9 @@ std::vector<std::unique_ptr<Episode>> make_transaction_episodes(RunState& state)
     return episodes;
 }
 
-Result<std::int16_t> PipelineClient::ask(Fiber& fiber, const char* goal,
-                                         const std::function<Result<std::int16_t>()>& call) {
-    std::int16_t error = kafka_wire::NO_ERROR;
+Result<kafka_wire::Code> PipelineClient::ask(
+    Fiber& fiber, const char* goal, const std::function<Result<kafka_wire::Code>()>& call) {
+    kafka_wire::Code error = kafka_wire::NO_ERROR;
     const auto attempt = [&]() -> Result<bool> {
         MORTAR_TRY(connect_to_leader(fiber, leader_));
         const bool had_abandoned = std::exchange(has_abandoned_request_, true);
@@ -42,19 +42,19 @@ Result<void> PipelineClient::connect_to_leader(Fiber& fiber, KafkaConnection& co
 }
 
 Result<std::int64_t> PipelineClient::committed_offset(Fiber& fiber, std::int32_t task) {
-    leader_.draw_version(kafka_wire::OffsetFetch::API, 7, 9);
-    kafka_wire::OffsetFetch request{{{Pipeline::group_of(task)}}, true};
+    leader_.draw_version(kafka_wire::api::OFFSET_FETCH, 7, 9);
+    kafka_wire::OffsetFetchRequest request{{{Pipeline::group_of(task)}}, true};
     kafka_wire::add_partition(request.groups.front().topics.emplace(), Pipeline::INPUT, task);
-    kafka_wire::OffsetFetch::Committed committed;
-    const auto call = [&]() -> Result<std::int16_t> {
+    kafka_wire::OffsetFetchResponse::Partition committed;
+    const auto call = [&]() -> Result<kafka_wire::Code> {
         const auto group = MORTAR_TRY(leader_.call(fiber, request)).groups.at(0);
-        if (group.error != kafka_wire::NO_ERROR) return group.error;
+        if (group.code != kafka_wire::NO_ERROR) return group.code;
         committed = group.topics.at(0).partitions.at(0);
-        MORTAR_SOMETIMES(committed.error == kafka_wire::UNSTABLE_OFFSET_COMMIT,
+        MORTAR_SOMETIMES(committed.code == kafka_wire::UNSTABLE_OFFSET_COMMIT,
                          "pipeline: an offset is pending");
-        return committed.error;
+        return committed.code;
     };
-    const std::int16_t error = MORTAR_TRY(ask(fiber, "fetch a stable offset", call));
+    const kafka_wire::Code error = MORTAR_TRY(ask(fiber, "fetch a stable offset", call));
     MORTAR_TRY(check("OffsetFetch", error));
     return std::max<std::int64_t>(committed.offset, 0);
 }

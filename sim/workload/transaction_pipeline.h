@@ -6,7 +6,7 @@
 
 #include <array>
 
-#include "sim/base/kafka_transaction_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/checkers/exactly_once_checker.h"
 #include "sim/workload/kafka_episode.h"
 
@@ -41,8 +41,8 @@ class PipelineClient : public KafkaEpisode {
 
   protected:
     // Makes the call on leader_ until its Kafka error is not a retriable one, and returns that.
-    Result<std::int16_t> ask(Fiber& fiber, const char* goal,
-                             const std::function<Result<std::int16_t>()>& call);
+    Result<kafka_wire::Code> ask(Fiber& fiber, const char* goal,
+                                 const std::function<Result<kafka_wire::Code>()>& call);
     // Unless it is open.
     Result<void> connect_to_leader(Fiber& fiber, KafkaConnection& connection);
     // It waits for pending transactions. 0 if there is none.

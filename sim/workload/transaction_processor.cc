@@ -62,20 +62,21 @@ class PipelineProcessor final : public TransactionalProducer {
 
     // All processors of a task are one static member, so each fences the one before.
     Result<void> join(Fiber& fiber) {
-        using kafka_wire::JoinGroup, kafka_wire::SyncGroup;
-        leader_.draw_version(JoinGroup::API, 5, 9);
-        leader_.draw_version(SyncGroup::API, 3, 4);
-        member_.instance_id = member_.group;
+        using kafka_wire::JoinGroupRequest, kafka_wire::SyncGroupRequest;
+        leader_.draw_version(kafka_wire::api::JOIN_GROUP, 5, 9);
+        leader_.draw_version(kafka_wire::api::SYNC_GROUP, 3, 4);
+        member_.member.instance_id = member_.group;
         const ByteVector topics = kafka_wire::encode(kafka_wire::Subscription{{Pipeline::INPUT}});
-        const JoinGroup request{member_, 300'000, 3'000, "consumer", {{"range", topics}}};
-        const auto call = [&]() -> Result<std::int16_t> {
+        const JoinGroupRequest request{member_.group,  300'000,    3'000,
+                                       member_.member, "consumer", {{"range", topics}}};
+        const auto call = [&]() -> Result<kafka_wire::Code> {
             const auto joined = MORTAR_TRY(leader_.call(fiber, request, seconds(3)));
-            if (joined.error != kafka_wire::NO_ERROR) return joined.error;
-            member_.member_id = joined.member_id;
+            if (joined.code != kafka_wire::NO_ERROR) return joined.code;
+            member_.member.member_id = joined.member_id;
             member_.generation = joined.generation;
-            return MORTAR_TRY(leader_.call(fiber, SyncGroup{member_})).head.error;
+            return MORTAR_TRY(leader_.call(fiber, SyncGroupRequest{member_})).code;
         };
-        const std::int16_t error = MORTAR_TRY(ask(fiber, "join its group", call));
+        const kafka_wire::Code error = MORTAR_TRY(ask(fiber, "join its group", call));
         return error == kafka_wire::NO_ERROR ? Result<void>() : make_error(FENCED);
     }
 
@@ -131,12 +132,12 @@ class PipelineProcessor final : public TransactionalProducer {
     }
 
     Result<void> write_outputs(Fiber& fiber, PipelineInput& input) {
-        const kafka_wire::Produce request = MORTAR_TRY(transform(fiber, input));
+        const kafka_wire::ProduceRequest request = MORTAR_TRY(transform(fiber, input));
         return produce(fiber, request);
     }
 
     // Advances `input` over a few records.
-    Result<kafka_wire::Produce> transform(Fiber& fiber, PipelineInput& input) {
+    Result<kafka_wire::ProduceRequest> transform(Fiber& fiber, PipelineInput& input) {
         const std::int64_t end = input.offset + rng_.between(1, 4);
         MORTAR_TRY(await_input(fiber, {input.task, end - 1}));
         Outputs outputs;
@@ -152,18 +153,21 @@ class PipelineProcessor final : public TransactionalProducer {
     // It writes the input itself. A record is identified by its offset, so a repeated batch is just more input.
     Result<void> await_input(Fiber& fiber, PipelineInput input) {
         std::int64_t& end = input_ends_[input.task];
-        const auto call = [&]() -> Result<std::int16_t> {
+        const auto call = [&]() -> Result<kafka_wire::Code> {
             const kafka_wire::Batch batch{.records = {32, make_record("", next_value())}};
-            const kafka_wire::Produce request{
-                -1, 3'000, {{Pipeline::INPUT, {{input.task, kafka_wire::encode_batch(batch)}}}}};
+            const kafka_wire::ProduceRequest request{
+                {},
+                -1,
+                3'000,
+                {{Pipeline::INPUT, {{input.task, kafka_wire::encode_batch(batch)}}}}};
             const auto stored =
                 MORTAR_TRY(leader_.call(fiber, request)).topics.at(0).partitions.at(0);
-            if (stored.error == kafka_wire::NO_ERROR)
-                end = stored.base_offset + std::ssize(batch.records);
-            return stored.error;
+            if (stored.status.code == kafka_wire::NO_ERROR)
+                end = stored.offset + std::ssize(batch.records);
+            return stored.status.code;
         };
         if (input.offset < end) return {};
-        const std::int16_t error = MORTAR_TRY(ask(fiber, "write its input", call));
+        const kafka_wire::Code error = MORTAR_TRY(ask(fiber, "write its input", call));
         return check("Produce", error);
     }
 
@@ -179,7 +183,7 @@ class PipelineProcessor final : public TransactionalProducer {
     // The batch races with the abort, or follows it. In Kafka's older protocol it could leave a transaction that never ends.
     Result<void> abort_before_batch(Fiber& fiber) {
         PipelineInput input = next_;
-        const kafka_wire::Produce request = MORTAR_TRY(transform(fiber, input));
+        const kafka_wire::ProduceRequest request = MORTAR_TRY(transform(fiber, input));
         const bool is_connected = abandon_a_connection(fiber);
         const bool is_late = is_connected && rng_.one_in(2);
         if (is_connected && !is_late) (void)late_.send(fiber, request);
@@ -188,7 +192,7 @@ class PipelineProcessor final : public TransactionalProducer {
         if (is_late && (has_kip_890() || !has_abandoned_request_)) {
             const auto response = late_.call(fiber, request);
             pipeline_->checker.on_late_request(
-                "Produce", response.ok() && response->topics.at(0).partitions.at(0).error ==
+                "Produce", response.ok() && response->topics.at(0).partitions.at(0).status.code ==
                                                 kafka_wire::NO_ERROR);
         }
         has_abandoned_request_ = true;
@@ -200,8 +204,8 @@ class PipelineProcessor final : public TransactionalProducer {
         if (!state_.view.clocks_keep_margin || response.is(ErrorCode::TIMED_OUT))
             return make_error(FENCED, "the transaction may have ended");
         MORTAR_SOMETIMES(!response.ok(), "pipeline: a late EndTxn loses its connection");
-        pipeline_->checker.on_late_request(
-            "EndTxn", response.ok() && response->error == kafka_wire::NO_ERROR);
+        pipeline_->checker.on_late_request("EndTxn",
+                                           response.ok() && response->code == kafka_wire::NO_ERROR);
         return {};
     }
 
@@ -221,11 +225,14 @@ class PipelineProcessor final : public TransactionalProducer {
         const kafka_wire::Batch batch{.records = {make_record("", filler)}};
         if (is_of_decisions) {
             (void)filler_.send(
-                fiber, kafka_wire::OffsetCommit{{"filler"}, {{Pipeline::INPUT, {{0, 0, filler}}}}});
+                fiber, kafka_wire::OffsetCommitRequest{
+                           {"filler"},
+                           {{Pipeline::INPUT, {{.index = 0, .offset = 0, .metadata = filler}}}}});
         } else {
             (void)filler_.send(
-                fiber, kafka_wire::Produce{
-                           -1, 3'000, {{Pipeline::BRIEF, {{0, kafka_wire::encode_batch(batch)}}}}});
+                fiber,
+                kafka_wire::ProduceRequest{
+                    {}, -1, 3'000, {{Pipeline::BRIEF, {{0, kafka_wire::encode_batch(batch)}}}}});
         }
         (void)sleep(fiber, milliseconds(2));
     }
@@ -243,12 +250,12 @@ class PipelineProcessor final : public TransactionalProducer {
     }
 
     const bool uses_group_ = state_.params["transactions"] == FENCED_BY_GROUP;
-    kafka_wire::Membership member_;
+    kafka_wire::MemberClaim member_;
     PipelineInput next_;                               // the first that it has not committed
     std::map<std::int32_t, std::int64_t> input_ends_;  // by task
     KafkaConnection filler_{node_, rng_};
     KafkaConnection late_{node_, rng_};
-    std::optional<kafka_wire::EndTxn> late_end_;  // of its previous transaction
+    std::optional<kafka_wire::EndTxnRequest> late_end_;  // of its previous transaction
 };
 
 }  // namespace

@@ -22,23 +22,26 @@ class TransactionalProducer : public PipelineClient {
     // Raises the epoch, which aborts an open transaction.
     Result<void> initialize(Fiber& fiber);
     // Adds the partitions to the transaction, and numbers the batches.
-    Result<kafka_wire::Produce> prepare(Fiber& fiber, const Outputs& outputs);
-    Result<void> produce(Fiber& fiber, const kafka_wire::Produce& request);
-    Result<void> send_offset(Fiber& fiber, const kafka_wire::Membership& member,
+    Result<kafka_wire::ProduceRequest> prepare(Fiber& fiber, const Outputs& outputs);
+    Result<void> produce(Fiber& fiber, const kafka_wire::ProduceRequest& request);
+    Result<void> send_offset(Fiber& fiber, const kafka_wire::MemberClaim& member,
                              PipelineInput next);
-    kafka_wire::EndTxn end_request(bool commits) const { return {id_, producer_, commits}; }
+    kafka_wire::EndTxnRequest end_request(bool commits) const {
+        return {{id_, producer_}, commits};
+    }
     Result<void> end(Fiber& fiber, bool commits);
 
   private:
     template <class Request>
-    Result<typename Request::Response> send_until_decided(Fiber& fiber, const Request& request);
-    bool is_fencing(std::int16_t error) const;
-    void adopt(kafka_wire::ProducerEpoch producer);
+    Result<kafka_wire::ResponseTo<Request>> send_until_decided(Fiber& fiber,
+                                                               const Request& request);
+    bool is_fencing(kafka_wire::Code error) const;
+    void adopt(kafka_wire::Producer producer);
 
     std::string id_;
     bool has_kip_890_ = false;
     std::int32_t timeout_ms_ = 0;
-    kafka_wire::ProducerEpoch producer_;
+    kafka_wire::Producer producer_;
     std::map<KafkaPartition, std::int32_t> next_sequences_;
     std::set<KafkaPartition> added_;  // to the open transaction
 };

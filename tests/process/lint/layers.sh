@@ -174,8 +174,9 @@ report "io-real parts include only leftward" < <(includes_against_order io-real 
 report "the model of delivery shares no code with the broker" < <(
     # shellcheck disable=SC2046
     code_of $(files_in sim/model) | grep -E '#[[:space:]]*include[[:space:]]*"' | grep -v '"sim/model/')
-report "the simulator has its own Kafka messages and model" < <(
-    grep -rnE '#[[:space:]]*include[[:space:]]*"core/(kafka|batch)/' sim/base sim/checkers sim/image sim/kafka sim/observe sim/workload)
+report "the simulator has its own Kafka model and record batches, and shares only the codec of messages" < <(
+    grep -rnE '#[[:space:]]*include[[:space:]]*"core/(kafka|batch)/' sim/base sim/checkers sim/image sim/kafka sim/observe sim/workload |
+        grep -vE '^sim/base/kafka_(api|codec)[.][^:]*:.*"core/kafka/protocol/(apis[.](h|def)|fields[.]h|messages/common[.]h)"')
 # Two programs are made of it: sim, and realsim, which tests real brokers with its clients and checkers.
 report "tools do not see the simulator" < <(
     # shellcheck disable=SC2046

@@ -3,7 +3,7 @@
 
 #include <deque>
 
-#include "sim/base/kafka_consumer_messages.h"
+#include "sim/base/kafka_codec.h"
 #include "sim/checkers/transaction_checkers.h"
 
 namespace mortar::sim::cause_checkers_test {
@@ -21,7 +21,7 @@ class Calls : public ::testing::Test {
         return calls.back();
     }
     // Whether the checker accepts the response.
-    bool answer(AnyKafkaCall& any, std::int16_t error = NO_ERROR) {
+    bool answer(AnyKafkaCall& any, Code error = NO_ERROR) {
         const std::size_t before = violations.all().size();
         std::visit(
             [&](KafkaCall& call) {
@@ -35,7 +35,7 @@ class Calls : public ::testing::Test {
         return violations.all().size() == before;
     }
     template <class Call>
-    bool accepts(Call call, std::int16_t error = NO_ERROR) {
+    bool accepts(Call call, Code error = NO_ERROR) {
         return answer(arrive(std::move(call)), error);
     }
 
@@ -56,7 +56,7 @@ class FencingCauses : public Calls {
         checker = make_fencing_cause_checker(view, violations);
         accepts(call(Kind::INIT, {}, FIRST));
     }
-    static TransactionCall call(Kind kind, ProducerEpoch producer, ProducerEpoch given = {}) {
+    static TransactionCall call(Kind kind, Producer producer, Producer given = {}) {
         TransactionCall made;
         made.kind = kind;
         made.transactional_id = "x";
@@ -70,7 +70,7 @@ class FencingCauses : public Calls {
         return accepts(call(kind, FIRST), PRODUCER_FENCED);
     }
 
-    static constexpr ProducerEpoch FIRST{7, 0};
+    static constexpr Producer FIRST{7, 0};
 };
 
 TEST_F(FencingCauses, a_new_process_is_one_from_when_a_broker_has_read_its_request) {
@@ -107,7 +107,7 @@ class MemberCauses : public Calls {
     static MemberCall call(Kind kind, const std::string& id, std::int32_t generation = 1) {
         MemberCall made;
         made.kind = kind;
-        made.member = {"g", generation, id};
+        made.member = {"g", generation, {id}};
         return made;
     }
     static MemberCall join(const std::string& id) {

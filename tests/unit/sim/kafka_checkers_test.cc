@@ -33,24 +33,25 @@ class KafkaCheckers : public ::testing::Test {
         checkers.push_back(make_kafka_bytes_checker(view, violations));
         checkers.push_back(make_kafka_offset_checker(view, violations));
         checkers.push_back(make_kafka_generation_checker(violations));
-        ids.learn("t", {1, 2});
-        respond<Metadata>(ask(Metadata()), {.topics = {{NO_ERROR, "t", ids.id_of("t")}}});
+        ids.learn("t", make_uuid(1, 2));
+        respond<MetadataRequest>(ask(MetadataRequest()),
+                                 {.topics = {{NO_ERROR, "t", ids.id_of("t")}}});
         last_conn = 0;
     }
 
     // Each request has a connection of its own, which is returned.
     template <class Request>
     ConnId ask(Request request) {
-        constexpr Api API = Request::API;
+        constexpr Api API = API_OF<Request>;
         tap.on_client_bytes(++last_conn,
                             request_frame(API.key, API.version_max, 1,
                                           encode(request, API.encoding(API.version_max, ids))));
         return last_conn;
     }
     template <class Request>
-    void respond(ConnId conn, typename Request::Response response) {
+    void respond(ConnId conn, ResponseTo<Request> response) {
         const ByteVector body =
-            encode(response, Request::API.encoding(Request::API.version_max, ids));
+            encode(response, API_OF<Request>.encoding(API_OF<Request>.version_max, ids));
         ByteVector frame;
         ByteWriter writer(frame);
         writer.u32(static_cast<std::uint32_t>(body.size() + sizeof(std::uint32_t)));
@@ -60,44 +61,52 @@ class KafkaCheckers : public ::testing::Test {
     }
 
     ConnId send(const Batch& batch) {
-        return ask(Produce{-1, 30'000, {{"t", {{0, encode_batch(batch)}}}}});
+        return ask(ProduceRequest{{}, -1, 30'000, {{"t", {{0, encode_batch(batch)}}}}});
     }
     void produce(const Batch& batch, std::int64_t base_offset) {
-        respond<Produce>(send(batch), {{{"t", {{0, NO_ERROR, base_offset}}}}});
+        respond<ProduceRequest>(send(batch), {{{"t", {{0, {}, {NO_ERROR}, base_offset}}}}});
     }
-    void fail(const Batch& batch, std::int16_t error, Duration after = {}) {
+    void fail(const Batch& batch, Code error, Duration after = {}) {
         const ConnId conn = send(batch);
         now = now + after;
-        respond<Produce>(conn, {{{"t", {{0, error}}}}});
+        respond<ProduceRequest>(conn, {{{"t", {{0, {}, {error}}}}}});
     }
     void fetch(std::int64_t offset, std::int64_t high_watermark, std::optional<Batch> batch = {},
-               std::int64_t base_offset = 0, std::int16_t error = NO_ERROR,
-               std::int64_t start_offset = 0) {
+               std::int64_t base_offset = 0, Code error = NO_ERROR, std::int64_t start_offset = 0) {
         if (batch) batch->records.front().offset = base_offset;
-        Fetch::Fetched fetched{0, error, high_watermark, high_watermark,
-                               batch ? encode_batch(*batch) : ByteVector()};
-        fetched.start_offset = start_offset;
-        respond<Fetch>(ask(Fetch{.bytes_max = 1000, .topics = {{"t", {{0, offset, 1000}}}}}),
-                       {0, {{"t", {fetched}}}});
+        FetchResponse::Partition fetched{.index = 0,
+                                         .code = error,
+                                         .end = high_watermark,
+                                         .stable_end = high_watermark,
+                                         .batches = batch ? encode_batch(*batch) : ByteVector()};
+        fetched.log_start = start_offset;
+        respond<FetchRequest>(
+            ask(FetchRequest{
+                .bytes_min = 1, .bytes_max = 1000, .topics = {{"t", {{0, offset, 1000}}}}}),
+            {.topics = {{"t", {fetched}}}});
     }
     void list(std::int64_t time, std::int64_t offset) {
-        respond<ListOffsets>(ask(ListOffsets{{{"t", {{0, time}}}}}),
-                             {{{"t", {{0, NO_ERROR, time, offset}}}}});
+        respond<ListOffsetsRequest>(
+            ask(ListOffsetsRequest{.topics = {{"t", {{0, time}}}}, .timeout_ms = LIST_TIMEOUT_MS}),
+            {{{"t",
+               {{.code = NO_ERROR, .offset = offset, .timestamp_unix_ms = time, .index = 0}}}}});
     }
     ConnId send_commit(std::int64_t offset, std::int32_t generation = 1) {
-        return ask(OffsetCommit{{"g", generation, "a"}, {{"t", {{0, offset}}}}});
+        return ask(OffsetCommitRequest{{"g", generation, {"a"}}, {{"t", {{0, offset}}}}});
     }
-    void answer_commit(ConnId conn, std::int16_t error = NO_ERROR) {
-        respond<OffsetCommit>(conn, {{{"t", {{0, error}}}}});
+    void answer_commit(ConnId conn, Code error = NO_ERROR) {
+        respond<OffsetCommitRequest>(conn, {{{"t", {{0, error}}}}});
     }
-    ConnId ask_offset() { return ask(OffsetFetch{{{"g"}}}); }
+    ConnId ask_offset() { return ask(OffsetFetchRequest{{{"g"}}}); }
     void answer_offset(ConnId conn, std::int64_t offset) {
-        respond<OffsetFetch>(conn, {{{"g", {{"t", {{0, offset}}}}}}});
+        respond<OffsetFetchRequest>(
+            conn, {{{.name = "g", .topics = {{"t", {{.index = 0, .offset = offset}}}}}}});
     }
     void sync(std::int32_t generation, const std::string& member, std::byte share,
               std::vector<NamedBytes> assignments = {}) {
-        respond<SyncGroup>(ask(SyncGroup{{"g", generation, member}, std::move(assignments)}),
-                           {{}, {share}});
+        respond<SyncGroupRequest>(
+            ask(SyncGroupRequest{{"g", generation, {member}}, std::move(assignments)}),
+            {.assignment = {share}});
     }
 
     // Appends the batch's first records to the log, and shows that.
@@ -428,7 +437,7 @@ TEST_F(KafkaCheckers, accept_a_member_that_returns_to_the_first_generation) {
 
 TEST_F(KafkaCheckers, judge_fetches_of_a_topic_whose_deletion_was_only_sent) {
     produce(first, 0);
-    ask(DeleteTopics{.topics = {{"t"}}});
+    ask(DeleteTopicsRequest{.topics = {{"t"}}, .timeout_ms = ADMIN_TIMEOUT_MS});
     fetch(1, -1, {}, 0, OFFSET_OUT_OF_RANGE);
     EXPECT_EQ(broken(), "");
     view.may_be_deleted = [](TopicId) { return false; };
@@ -437,7 +446,7 @@ TEST_F(KafkaCheckers, judge_fetches_of_a_topic_whose_deletion_was_only_sent) {
 }
 
 TEST_F(KafkaCheckers, let_a_deletion_without_a_response_remove_an_offset_once) {
-    ask(DeleteGroups{{"g"}});
+    ask(DeleteGroupsRequest{{"g"}});
     answer_commit(send_commit(3));
     answer_offset(ask_offset(), -1);
     answer_commit(send_commit(5));
@@ -448,7 +457,7 @@ TEST_F(KafkaCheckers, let_a_deletion_without_a_response_remove_an_offset_once) {
 
 TEST_F(KafkaCheckers, report_an_offset_that_is_lost_after_a_refused_deletion) {
     answer_commit(send_commit(3));
-    respond<DeleteGroups>(ask(DeleteGroups{{"g"}}), {{{"g", NON_EMPTY_GROUP}}});
+    respond<DeleteGroupsRequest>(ask(DeleteGroupsRequest{{"g"}}), {{{"g", {NON_EMPTY_GROUP}}}});
     answer_offset(ask_offset(), -1);
     EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
 }
@@ -457,8 +466,8 @@ TEST_F(KafkaCheckers, report_an_offset_that_outlives_its_deletion) {
     answer_commit(send_commit(3));
     for (const std::int32_t partition : {1, 0}) {
         EXPECT_EQ(broken(), "");
-        respond<OffsetDelete>(ask(OffsetDelete{"g", {{"t", {partition}}}}),
-                              {NO_ERROR, {{"t", {{partition, NO_ERROR}}}}});
+        respond<OffsetDeleteRequest>(ask(OffsetDeleteRequest{"g", {{"t", {partition}}}}),
+                                     {NO_ERROR, {{"t", {{partition, NO_ERROR}}}}});
         answer_offset(ask_offset(), 3);
     }
     EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", broken());
@@ -467,7 +476,7 @@ TEST_F(KafkaCheckers, report_an_offset_that_outlives_its_deletion) {
 TEST_F(KafkaCheckers, judge_the_generations_of_a_group_that_replaces_a_deleted_one) {
     sync(2, "a", std::byte{1}, shares);
     answer_commit(send_commit(3, 2));
-    respond<DeleteGroups>(ask(DeleteGroups{{"g"}}), {{{"g"}}});
+    respond<DeleteGroupsRequest>(ask(DeleteGroupsRequest{{"g"}}), {{{"g"}}});
     checkers.back()->as_kafka_checker()->on_joined("g", 1);
     answer_commit(send_commit(1, 1));
     sync(2, "a", std::byte{3}, {{"a", {std::byte{3}}}});
@@ -486,7 +495,7 @@ TEST_F(KafkaCheckers, report_two_assignments_in_one_generation) {
 
 TEST_F(KafkaCheckers, report_a_response_that_does_not_fit_its_request) {
     checkers = make_checkers(view, violations);
-    respond<Heartbeat>(send(first), {});
+    respond<HeartbeatRequest>(send(first), {});
     EXPECT_EQ(broken(), "every byte sent to a client decodes strictly");
 }
 
@@ -512,24 +521,30 @@ class TransactionCheckers : public KafkaCheckers {
         return batch;
     }
     void initialize(std::int16_t given) {
-        respond<InitProducerId>(ask(InitProducerId{"x", 1'000}), {NO_ERROR, 7, given});
+        respond<InitProducerIdRequest>(ask(InitProducerIdRequest{"x", 1'000}),
+                                       {NO_ERROR, 7, given});
     }
     void write(const Batch& batch) {
         produce(transactional(batch), std::ssize(log));
         store_as_one_record(transactional(batch));
     }
-    ConnId ask_to_commit() { return ask(EndTxn{"x", {7, 0}, true}); }
+    ConnId ask_to_commit() { return ask(EndTxnRequest{{"x", {7, 0}}, true}); }
     void mark(SeenMarker marker) {
         const std::uint64_t sequence = log.size() + 1;
         log[sequence] = {.sequence = sequence, .producer_id = 7, .is_gap = true, .marker = marker};
         store(first, 0);
     }
-    void read_committed(std::int64_t stable, std::vector<Fetch::Aborted> aborted = {}) {
-        Fetch::Fetched fetched{0, NO_ERROR, std::ssize(log), stable};
+    void read_committed(std::int64_t stable,
+                        std::vector<FetchResponse::AbortedTransaction> aborted = {}) {
+        FetchResponse::Partition fetched{0, NO_ERROR, std::ssize(log), stable};
         if (stable > 0) fetched.batches = encode_batch(transactional(first));
         fetched.aborted = std::move(aborted);
-        respond<Fetch>(ask(Fetch{0, 1, 1000, READ_COMMITTED, {{"t", {{0, 0, 1000}}}}}),
-                       {0, {{"t", {fetched}}}});
+        respond<FetchRequest>(ask(FetchRequest{.wait_ms_max = 0,
+                                               .bytes_min = 1,
+                                               .bytes_max = 1000,
+                                               .topics = {{"t", {{0, 0, 1000}}}},
+                                               .isolation_level = READ_COMMITTED}),
+                              {.topics = {{"t", {fetched}}}});
         store(first, 0);
     }
     std::string take_broken() {
@@ -581,11 +596,12 @@ TEST_F(TransactionCheckers, find_an_unwanted_commit_and_torn_transactions) {
 }
 
 TEST_F(TransactionCheckers, find_early_and_lost_offsets_and_zombies) {
-    respond<TxnOffsetCommit>(ask(TxnOffsetCommit{"x", {7, 0}, {"g"}, {{"t", {{0, 5}}}}}),
-                             {{{"t", {{0, NO_ERROR}}}}});
+    respond<TxnOffsetCommitRequest>(
+        ask(TxnOffsetCommitRequest{{"x", {7, 0}}, {"g"}, {{"t", {{0, 5}}}}}),
+        {{{"t", {{0, NO_ERROR}}}}});
     answer_offset(ask_offset(), 5);
     EXPECT_PRED_FORMAT2(IsSubstring, "only a commit that was sent", take_broken());
-    respond<EndTxn>(ask_to_commit(), {NO_ERROR, {7, 1}});
+    respond<EndTxnRequest>(ask_to_commit(), {NO_ERROR, {7, 1}});
     answer_offset(ask_offset(), -1);
     EXPECT_PRED_FORMAT2(IsSubstring, "never rolled back", take_broken());
     write(second);

@@ -8,6 +8,7 @@
 #include "core/replica/fiber_names.h"
 #include "core/replica/repair/offline_mark.h"
 #include "core/replica/replication/backlog_estimate.h"
+#include "core/replica/replication/read_index.h"
 
 namespace mortar {
 namespace {
@@ -376,6 +377,7 @@ void FollowerInstaller::confirm(NodeId leader, const peer::Install& install) {
     }
     channel->second->send_message(installed);
     follower_.begin(install.leader_epoch, *channel->second, repair_.excluded());
+    follower_.read_index().await_base(base);
     resume_backlog(install);
     caretaker_.wake();
 }

@@ -50,6 +50,14 @@ void ReadIndex::begin(LeaderEpoch leader_epoch, peer::PeerChannel& channel) {
     channel_ = &channel;
 }
 
+void ReadIndex::await_base(const std::map<PartitionKey, LogEnd>& base) {
+    if (channel_ == nullptr) return;
+    for (const auto& [key, end] : base) {
+        const ReplicatedLog* log = logs_.find(key);
+        if (log == nullptr || log->commit_seq() < end.last) unreached_[key] = end.last;
+    }
+}
+
 void ReadIndex::end() {
     channel_ = nullptr;
     unreached_.clear();

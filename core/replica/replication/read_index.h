@@ -35,13 +35,15 @@ class ReadIndex {
     }
     // Until the catalog has what was committed before the records that are readable now.
     Result<void> await_metadata(Fiber& fiber, const Confirmation& confirmation, MonoTime deadline);
-    // The leader's commit position, which may be beyond the end of this node's log.
+    // The leader's commit position, or its base if that is later. It may be beyond the end of this node's log.
     Sequence known_commit(const ReplicatedLog& log) const;
     // Notified when confirmations stop holding.
     Event& voided() { return voided_; }
 
-    // From FollowerSide.
+    // From FollowerSide and FollowerInstaller.
     void begin(LeaderEpoch leader_epoch, peer::PeerChannel& channel);
+    // After begin. An earlier leader may have committed all of the base, although this one has no majority for it yet.
+    void await_base(const std::map<PartitionKey, LogEnd>& base);
     void end();
     void void_confirmations();
     // After its sections have been taken or refused.

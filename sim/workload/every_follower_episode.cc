@@ -146,10 +146,7 @@ class EveryFollowerEpisode final : public Episode {
 
     Result<void> try_calm_cluster(Fiber& fiber) {
         MORTAR_TRY(alter(fiber, false, after(patience())));
-        for (std::uint16_t partition = 0; partition < PARTITION_COUNT; ++partition) {
-            MORTAR_TRY(
-                repeat(fiber, "it cannot publish", [&] { return publish(fiber, partition).ok(); }));
-        }
+        MORTAR_TRY(repeat(fiber, "it cannot publish", [] { return true; }));
         for (const auto& broker : state_.brokers) {
             MORTAR_TRY(repeat(fiber, broker->name() + " serves no fetch on a calm cluster", [&] {
                 return !is_voting_follower(*broker) || serves(fiber, *broker);
@@ -166,9 +163,11 @@ class EveryFollowerEpisode final : public Episode {
         return {};
     }
 
+    // Each attempt has new records, because followers serve none that another operator's limits have moved to the object store.
     Result<void> repeat(Fiber& fiber, const std::string& failure,
                         const std::function<bool()>& succeeds) {
-        for (const MonoTime deadline = state_.faults_end + seconds(100); !succeeds();) {
+        const MonoTime deadline = state_.faults_end + seconds(100);
+        while (!publish_to_all(fiber).ok() || !succeeds()) {
             if (state_.world.now() > deadline) return make_error(ErrorCode::TIMED_OUT, failure);
             MORTAR_TRY(sleep(fiber, milliseconds(200)));
         }
@@ -208,6 +207,12 @@ class EveryFollowerEpisode final : public Episode {
             link_.request(fiber, wire::Op::PUB, client::encoded(pub), after(OPERATOR_PATIENCE)));
         ends_[partition] =
             static_cast<std::int64_t>(wire::decode_pub_result(stored).value().sequence.value);
+        return {};
+    }
+
+    Result<void> publish_to_all(Fiber& fiber) {
+        for (std::uint16_t partition = 0; partition < PARTITION_COUNT; ++partition)
+            MORTAR_TRY(publish(fiber, partition));
         return {};
     }
 

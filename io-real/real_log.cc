@@ -58,9 +58,8 @@ class WrittenLines final : public spdlog::sinks::sink {
         if (patience_ <= Steady::duration::zero()) return;
         const std::uint64_t before = count_;
         changed_.wait_until(lock, began + patience_, [&] { return count_ >= count; });
-        const Steady::duration waited = Steady::now() - began;
+        patience_ -= Steady::now() - began;
         if (count_ < count && count_ == before) stalled_at_ = count_;
-        if (count_ < count || waited > PROMPT_WAIT) patience_ -= waited;
     }
 
     void log(const spdlog::details::log_msg&) override {
@@ -76,11 +75,9 @@ class WrittenLines final : public spdlog::sinks::sink {
 
   private:
     using Steady = std::chrono::steady_clock;
-    // A slow destination gets PATIENCE in each PERIOD, and one that has stopped gets it once.
+    // All waits of a PERIOD share PATIENCE, so no client can hold the loop. A destination that has stopped gets it once.
     static constexpr std::chrono::seconds PERIOD{1};
     static constexpr std::chrono::milliseconds PATIENCE{50};
-    // Such waits do not count, so that a request with thousands of changes cannot use up the patience.
-    static constexpr std::chrono::milliseconds PROMPT_WAIT{1};
 
     std::mutex mutex_;
     std::condition_variable changed_;

@@ -88,7 +88,7 @@ class Tokens(Case):
         self.assertIn("AUTH_FAILED", command.communicate(timeout=60)[1])
         logs = self.cluster.logs()
         self.assertRegex(logs, r"request_denied.*token=app.*name=other")
-        self.assertRegex(logs, r"audit.*revoke token.*name=app")
+        self.assertRegex(logs, r"audit.*revoke token.*name=app outcome=done")
         self.assertNotIn(token, logs)
 
     def test_tokens_rotate_under_load_without_a_failed_publish(self):

@@ -51,6 +51,13 @@ class AuditLog(RightsCase):
             self.wait_until(lambda action=action: self.audited(action), "the outcome")
             self.assertRegex(self.cluster.logs()[start:], f'(?s)action="{action}" name=\\S+ outcome=started.* change={change} .* outcome=done')
 
+    def test_a_consumer_cannot_fill_the_log_with_groups_that_do_not_exist(self) -> None:
+        self.start(needs_token=True)
+        client = self.as_token(self.cluster.cli("tokens", "create", "reader", "--consume", "*").strip())
+        names = [f"g{number}" for number in range(1000)]
+        self.wait_until(lambda: str(client.call("DeleteGroups", 1, groups=names)).count("GROUP_ID_NOT_FOUND") == len(names), "the refusals")
+        self.assertEqual(self.audited("delete Kafka group", "started"), [])
+
     def test_changes_go_on_while_nobody_reads_the_log(self) -> None:
         [node] = self.prepare().nodes
         node.log = self.root / "pipe"

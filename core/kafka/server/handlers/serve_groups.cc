@@ -87,6 +87,9 @@ Code delete_group(Call& call, std::string_view name) {
                 return Code::GROUP_AUTHORIZATION_FAILED;
         }
     }
+    // Any consumer may name groups that do not exist, and must not fill the log with them.
+    if (coordinator->groups().find(name) == coordinator->groups().end())
+        return Code::GROUP_ID_NOT_FOUND;
     call.access.audit_start("delete Kafka group", name);
     const Code deleted = coordinator->offsets().delete_group(call.fiber, name);
     if (deleted == Code::NONE) call.access.audit("delete Kafka group", name, nullptr);
@@ -195,8 +198,10 @@ DeleteGroupsResponse serve(Call& call, const DeleteGroupsRequest& request) {
     const std::vector<std::string_view> names = distinct(request.groups);
     DeleteGroupsResponse response;
     response.groups.reserve(names.size());
-    for (const std::string_view name : names)
+    for (const std::string_view name : names) {
+        call.node.env.scheduler.yield_if_due(call.fiber);
         response.groups.push_back({std::string(name), {delete_group(call, name)}});
+    }
     return response;
 }
 

@@ -34,7 +34,7 @@ def size_of(groups: list[list[Path]]) -> int:
 
 def compilers_of(names: list[str], commands: dict[str, dict[str, str]]) -> dict[str, str | None]:
     compilers = {Path(file): entry["command"].partition(" -o ")[0] for file, entry in commands.items()}
-    for_headers = next(compiler for path, compiler in compilers.items() if path.is_relative_to(ROOT / "tests/unit"))
+    for_headers = next(compiler for path, compiler in compilers.items() if path.is_relative_to(ROOT / "tests/unit/sim"))
     return {name: for_headers if name.endswith(".h") else compilers.get(ROOT / name) for name in names}
 
 

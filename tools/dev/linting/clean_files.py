@@ -6,6 +6,9 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 INCLUDE = re.compile(rb'^\s*#\s*include\s*(?:"([^"]+)"|<(mortarmq/[^>]+)>)', re.MULTILINE)
+# The build derives these headers.
+DERIVED, DERIVED_FROM = "sim/base/kafka_messages/", "core/kafka/protocol/messages/"
+DERIVED_WITH = ("sim/base/kafka_messages.sed", "sim/base/kafka_api.h")
 
 
 class CleanFiles:
@@ -26,6 +29,8 @@ class CleanFiles:
             (self.directory / key).touch()
 
     def digest_and_includes(self, name: str) -> tuple[str, list[str]]:
+        if name.startswith(DERIVED):
+            return "", [DERIVED_FROM + name.removeprefix(DERIVED), *DERIVED_WITH]
         text = (self.root / name).read_bytes()
         return hashlib.sha256(text).hexdigest(), [(quoted or installed).decode() for quoted, installed in INCLUDE.findall(text)]
 

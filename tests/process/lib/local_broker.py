@@ -54,7 +54,7 @@ def start_mortal(command: list[Any], **options: Any) -> subprocess.Popen[bytes]:
     def accompany() -> None:
         try:
             started.set_result(start())
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001  # The caller raises it.
             started.set_exception(error)
             return
         with contextlib.suppress(ChildProcessError):

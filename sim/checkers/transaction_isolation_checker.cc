@@ -1,6 +1,8 @@
 // 91: read_committed and native readers get no record of an aborted or open transaction, and miss no other. The last stable
 // offset is the start of the oldest open transaction, never falls, and is not passed by retention.
 // What readers were told is kept until the next view of the log, whose markers are the truth.
+#include <utility>
+
 #include "core/base/assert.h"
 #include "sim/checkers/transaction_checkers.h"
 #include "sim/checkers/transaction_outcomes.h"
@@ -17,6 +19,9 @@ class ReadsCommitted final : public KafkaChecker {
         is_in_use_ = is_in_use_ || batch.is_transactional;
     }
 
+    void on_fetch_answered(KafkaTicks, const KafkaFetchAnswer& answer) override {
+        is_of_follower_ = answer.responder.leader_epoch == LeaderEpoch();
+    }
     void on_fetched(KafkaTicks ticks, const KafkaFetched& fetched) override {
         if (!is_in_use_) return;
         const PartitionKey key = fetched.log;
@@ -25,7 +30,11 @@ class ReadsCommitted final : public KafkaChecker {
         Unjudged& told = logs_[key].unjudged;
         const auto start = static_cast<std::int64_t>(world_.trimmed_through(key).value);
         if (!logs_[key].may_be_purged || stable > start) {
-            told.positions.emplace(fetched.high_watermark, stable);
+            // A follower can learn that records have left the log before it has the markers that ended their transactions.
+            const bool may_be_raised =
+                is_of_follower_ && std::cmp_less_equal(stable, world_.freed_through(key).value);
+            (may_be_raised ? told.raised_positions : told.positions)
+                .emplace(fetched.high_watermark, stable);
             expect(fetched.start_offset <= stable, "retention stops at the last stable offset", key,
                    stable, "is removed");
         }
@@ -86,6 +95,10 @@ class ReadsCommitted final : public KafkaChecker {
             expect(stable == outcomes.stable_offset(high_watermark),
                    "the last stable offset is the start of the oldest open transaction", key,
                    stable, "was given");
+        for (const auto& [high_watermark, stable] : told.raised_positions)
+            expect(stable >= outcomes.stable_offset(high_watermark) && stable <= high_watermark,
+                   "a follower raises the last stable offset only to the start of its log", key,
+                   stable, "was given");
     }
 
   private:
@@ -93,6 +106,7 @@ class ReadsCommitted final : public KafkaChecker {
         std::set<std::int64_t> read;
         std::set<std::int64_t> dropped;
         std::set<std::pair<std::int64_t, std::int64_t>> positions;  // high watermark and stable
+        std::set<std::pair<std::int64_t, std::int64_t>> raised_positions;
     };
     struct ReadLog {
         Unjudged unjudged;
@@ -120,7 +134,8 @@ class ReadsCommitted final : public KafkaChecker {
     }
 
     const WorldView& world_;
-    bool is_in_use_ = false;  // until then, checker 72 covers the stable offset
+    bool is_of_follower_ = false;  // the response that on_fetched gets next
+    bool is_in_use_ = false;       // until then, checker 72 covers the stable offset
     std::map<PartitionKey, ReadLog> logs_;
     std::set<std::string> purged_;
     std::set<TopicId> deleted_;

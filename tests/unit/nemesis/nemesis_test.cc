@@ -517,7 +517,7 @@ TEST_F(ClusterNemesisTest, late_frames_let_another_connection_overtake_and_end_i
         });
         b1.scheduler().spawn("client", [&, address](Fiber& fiber) {
             const auto conn = b1.net().connect(fiber, address, NEVER).value();
-            for (MonoTime at = MonoTime{} + seconds(1);; at = at + milliseconds(100)) {
+            for (MonoTime at = b1.clock().now() + seconds(1);; at = at + milliseconds(100)) {
                 ASSERT_TRUE(fiber.scheduler().sleep_until(fiber, at).ok());
                 ASSERT_TRUE(send_text(fiber, *conn, "f").ok());
             }

@@ -1,5 +1,7 @@
 // The steady clients that speak Kafka's protocol. Their request timeout is longer than the pause that the checker allows, so they
 // leave a useless broker in time only if it tells them to, or closes their connections.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <deque>
 

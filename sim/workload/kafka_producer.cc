@@ -1,5 +1,7 @@
 // An application with a Kafka producer, which it now and then replaces by one with other settings. Some batches are larger
 // than an APPEND frame, a journal round and a segment, so that crashes and elections cut them.
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <deque>
 

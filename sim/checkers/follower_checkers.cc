@@ -327,8 +327,12 @@ class RedirectionsStable final : public RoleChecker {
         expect(is_other, "a broker sends a client only to another one", answer, "is sent away by");
         if (!is_other) return;
         if (is_of_follower(answer)) {
-            return expect(standing_->has_led(target), "a follower sends a client only to a leader",
-                          answer, "is sent elsewhere by");
+            // A removed node hears of the leader only from a member, which names itself if it knows of none.
+            const BrokerSet voters = scene_.view.present_voters();
+            const bool names_a_member = !voters[answer.responder.broker] && voters[target];
+            return expect(standing_->has_led(target) || names_a_member,
+                          "a follower sends a client only to a leader", answer,
+                          "is sent elsewhere by");
         }
         if (!is_of_leader(answer)) return;
         expect(may_be_redirected(answer), "only a client that can leave a follower is sent to one",

@@ -1,5 +1,5 @@
-// The event that names who has asked for a change. Log::record returns only when such a line has left the process, unless the
-// log's destination is stalled. A change that starts afterwards is therefore on record even if the process is killed.
+// The event that names who has asked for a change. Log::record waits until such a line has left the process, so a change that
+// starts afterwards is on record even if the process is killed. The waits of each second are bounded; further lines are only queued.
 #pragma once
 
 #include <string_view>

@@ -1,5 +1,6 @@
 // 91: read_committed and native readers get no record of an aborted or open transaction, and miss no other. The last stable
 // offset is the start of the oldest open transaction, never falls, and is not passed by retention.
+// A follower may raise it to the start of its log.
 // What readers were told is kept until the next view of the log, whose markers are the truth.
 #include <utility>
 

@@ -132,8 +132,7 @@ Result<void> StepQueue::wait_for_turn(Fiber& fiber, std::uint64_t bytes) {
 }
 
 bool StepQueue::is_window_full() const {
-    return sent_bytes_ >=
-           (timed_count_ < PROBING_CHUNK_COUNT ? CHUNK_WINDOW_BYTES_MIN : window_bytes_);
+    return timed_count_ < PROBING_CHUNK_COUNT ? !sent_.empty() : sent_bytes_ >= window_bytes_;
 }
 
 // A step's first chunks are sent alone, so they show what a commit takes. Others may also wait for a sync that is under

@@ -74,7 +74,7 @@ class StepQueue {
     std::set<TopicId> ticks_;
     std::deque<SentChunk> sent_;  // not known to be committed
     std::uint64_t sent_bytes_ = 0;
-    std::uint64_t window_bytes_ = 256U << 10;  // the limit of sent_bytes_
+    std::uint64_t window_bytes_ = 0;  // the limit of sent_bytes_, which grows from its minimum
     std::optional<Duration> fastest_commit_;   // of a chunk in the current step
     int timed_count_ = 0;                      // of that step's chunks
     std::optional<std::uint64_t> room_bytes_;  // what the current step may still write

@@ -245,14 +245,15 @@ class CompactedTableTest {
                 .compaction.value_or(CompactionStats{})
                 .written_bytes;
         };
-        MORTAR_TRY(cluster_.await("a long pass begins", seconds(20),
-                                  [&] { return copied_bytes() > BULK_BYTES / 4; }));
-        const MonoTime began = cluster_.world().now();
-        MORTAR_TRY(publish({DOOMED_KEY, "waits"}));
-        const Duration latency = cluster_.world().now() - began;
-        MORTAR_TRY(cluster_.expect(
-            Got(latency) < COMMIT_WITHIN,
-            fmt::format("chunks leave room for a message, but it takes {} ms", latency.to_ms())));
+        MORTAR_TRY(
+            cluster_.await("a long pass begins", seconds(20), [&] { return copied_bytes() > 0; }));
+        for (int sent = 0; copied_bytes() < BULK_BYTES / 4; ++sent) {
+            MORTAR_TRY(cluster_.expect(Got(sent) < 1000, "the long pass goes on beside messages"));
+            const MonoTime began = cluster_.world().now();
+            MORTAR_TRY(publish({DOOMED_KEY, "waits"}));
+            MORTAR_TRY(cluster_.expect(Got(cluster_.world().now() - began) < COMMIT_WITHIN,
+                                       "chunks leave room for each message"));
+        }
         const std::uint64_t pass = compaction().of(0).pass;
         MORTAR_TRY(cluster_.await("the table is compacted", seconds(20),
                                   [&] { return compaction().of(0).pass > pass; }));

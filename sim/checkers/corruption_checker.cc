@@ -63,8 +63,9 @@ class StartSurvey {
 
     void survey_journal() {
         constexpr std::uint64_t HEAD_SIZE = 33;
-        // Until its conversion is complete, a directory's journal is unused and will be created again.
-        if (as_string_view(image_.read("identity", 0, 64)).starts_with("mortarmq identity 1\n"))
+        // Until a directory's creation or conversion is complete, its journal is unused and will be created again.
+        const ByteVector identity = image_.read("identity", 0, 64);
+        if (identity.empty() || as_string_view(identity).starts_with("mortarmq identity 1\n"))
             return;
         note(JOURNAL_SUBJECT, "journal/manifest", 0, UINT64_MAX);
         const ByteVector manifest = read_checked_file(image_, "journal/manifest");

@@ -46,6 +46,8 @@ class FollowerEpisode final : public Episode {
         permissions.consume = {TOPIC};
         MORTAR_TRY(client::create_token(fiber, context(), TOKEN_NAME, token, permissions));
         publish(fiber);
+        while (present_brokers(state_.brokers).empty())  // until an election is forced
+            MORTAR_TRY(sleep(fiber, milliseconds(100)));
         follower_ = draw_follower();
         // It may not know the token yet.
         MORTAR_TRY(sleep(fiber, milliseconds(200)));

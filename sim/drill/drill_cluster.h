@@ -42,7 +42,7 @@ class DrillCluster {
     const Brokers& brokers() const { return brokers_; }
     Rng& rng() { return rng_; }
     std::uint64_t check_count() const { return check_count_; }
-    void tell(const std::string& event) const { control_.tell("drill: " + event); }
+    void tell(const std::string& event) const { control_.tell(event); }
 
     // The node stays down until start, or until a crash point cuts another node's power.
     void kill(BrokerNode& broker);

@@ -1,5 +1,7 @@
 #include "sim/drill/site.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "core/backup/restore.h"
@@ -7,6 +9,7 @@
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 #include "sim/drill/site_watch.h"
+#include "sim/trace/explain.h"
 
 namespace mortar::sim {
 namespace {
@@ -24,7 +27,11 @@ Result<void> remove_tree(Fiber& fiber, Disk& disk, const std::string& path) {
 
 Site::Site(const DrillScene& scene)
     : Site(scene.cluster.world(), scene.params, scene.stacks, scene.cluster.rng().next(),
-           [&outer = scene.cluster](const std::string& event) { outer.tell(event); }) {}
+           [&outer = scene.cluster](const std::string& event) {
+               outer.tell(std::string(SCRIPT_CLUSTER) + event);
+           }) {
+    cluster_->tell("it is created");
+}
 
 Site::Site(SimWorld& outer_world, const Params& params, StackPool& stacks, std::uint64_t seed,
            const std::function<void(const std::string&)>& tell)
@@ -64,7 +71,9 @@ Site::Site(SimWorld& outer_world, const Params& params, StackPool& stacks, std::
         broker.node().restart();
         broker.start();
     };
-    control.tell = [tell](const std::string& event) { tell("second site: " + event); };
+    control.tell = [this, tell](const std::string& event) {
+        tell(fmt::format("after {} ms, {}", (world_.now() - MonoTime{}).to_ms(), event));
+    };
     cluster_.emplace(world_, brokers_, std::move(control));
 }
 

@@ -82,8 +82,9 @@ void ClusterCopy::tick() {
 
 void ClusterCopy::start() {
     lead_ = state_.world.now() - MonoTime{};
-    Site& site = site_.emplace(state_.world, state_.params, state_.stacks, rng_.next(),
-                               [this](const std::string& event) { state_.tell(event); });
+    Site& site =
+        site_.emplace(state_.world, state_.params, state_.stacks, rng_.next(),
+                      [this](const std::string& event) { state_.tell("the copy: " + event); });
     DrillCluster& cluster = site.cluster();
     connect_to_store(cluster.brokers(), state_.tier->bucket(),
                      milliseconds(static_cast<std::int64_t>(state_.params["store_latency_ms"])));

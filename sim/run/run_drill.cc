@@ -113,7 +113,7 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     control.run_while = std::bind_front(&Outages::run_while, &outages);
     control.kill = std::bind_front(&Outages::kill, &outages);
     control.start = std::bind_front(&Outages::start, &outages);
-    control.tell = [&state](const std::string& event) { state.tell(event); };
+    control.tell = [&state](const std::string& event) { state.tell("drill: " + event); };
     DrillCluster cluster(state.world, state.brokers, std::move(control));
 
     const Result<void> done = [&]() -> Result<void> {
@@ -135,11 +135,9 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
             with_fixed_members(state.params, is_of_any_size ? state.params["nodes"] : 3);
         const Result<std::uint64_t> checks = run(number, {cluster, params, state.stacks, nullptr});
         state.report.checks[checker] += checks.ok() ? *checks : 1;
-        if (!checks.ok())
-            state.violations.report(
-                checker, promise,
-                fmt::format("{}={}: {}", kind, Params::script_name(kind, number),
-                            describe_failure(checks.error())));
+        const std::string name = fmt::format("{}={}", kind, Params::script_name(kind, number));
+        if (checks.ok()) return state.tell(name + " has passed");
+        state.violations.report(checker, promise, name + ": " + describe_failure(checks.error()));
     };
     run_scripted("availability", availability, run_availability_trial, AVAILABILITY_CHECKER,
                  "clients go on while a fault lasts");

@@ -419,6 +419,22 @@ class Story {
     std::map<std::string, std::size_t> synced_lines_;
 };
 
+// Nothing if anything else has happened since.
+std::vector<Reason> last_events_of_script(const Trace& trace, const TraceEvent& violation) {
+    std::vector<Reason> reasons;
+    for (const TraceEvent& event : trace.events) {
+        if (&event == &violation) break;
+        const std::size_t begin = event.what.find(SCRIPT_CLUSTER);
+        if (begin == std::string::npos) {
+            reasons.clear();
+            continue;
+        }
+        reasons.push_back({event.at_us, event.what.substr(begin)});
+        if (reasons.size() > EXPLANATION_LINES_MAX) reasons.erase(reasons.begin());
+    }
+    return reasons;
+}
+
 }  // namespace
 
 std::vector<Reason> explain(const Trace& trace) {
@@ -426,7 +442,8 @@ std::vector<Reason> explain(const Trace& trace) {
         std::find_if(trace.events.begin(), trace.events.end(),
                      [](const TraceEvent& event) { return event.kind == TraceKind::VIOLATION; });
     if (violation == trace.events.end()) return {};
-    return Story(trace, *violation).tell();
+    const std::vector<Reason> of_script = last_events_of_script(trace, *violation);
+    return of_script.empty() ? Story(trace, *violation).tell() : of_script;
 }
 
 }  // namespace mortar::sim

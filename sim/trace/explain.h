@@ -13,6 +13,9 @@ namespace mortar::sim {
 
 inline constexpr std::size_t EXPLANATION_LINES_MAX = 12;
 
+// It marks the events of a script's own cluster. The run stands still meanwhile, so they all have the same time.
+inline constexpr std::string_view SCRIPT_CLUSTER = "the script's cluster: ";
+
 // Of the first violation, by time; nothing when there is none. The trace is sorted.
 std::vector<Reason> explain(const Trace& trace);
 

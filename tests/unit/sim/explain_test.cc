@@ -76,6 +76,15 @@ TEST_F(ExplainTest, says_on_whose_disk_an_answered_record_is) {
     EXPECT_EQ(told(), wanted);
 }
 
+TEST_F(ExplainTest, tells_of_a_failed_script_only_what_happened_to_its_own_cluster) {
+    const std::string own(SCRIPT_CLUSTER);
+    add(TraceKind::NODE, {}, "drill: " + own + "an earlier script kills broker3");
+    leads("broker2", 2);
+    add(TraceKind::NODE, {}, "drill: " + own + "broker1 is killed");
+    add(TraceKind::VIOLATION, {}, "a promise");
+    EXPECT_EQ(told(), std::vector{own + "broker1 is killed"});
+}
+
 TEST_F(ExplainTest, keeps_the_response_when_another_node_sends_at_the_same_time) {
     message("producer0", "broker1", "PUB", 17, 17);
     message("broker1", "producer0", "PUB OK", 17, 17);

@@ -102,11 +102,14 @@ std::vector<Fault> Ambushes::spring(const SimNode& node, Moment moment,
 }
 
 std::vector<Fault> Ambushes::spring_trap(const SimNode& node, Moment moment) {
-    const auto found = traps_.find(node.index());
-    if (found == traps_.end()) return {};
-    std::vector<Fault> faults = found->second(moment);
-    if (!faults.empty()) traps_.erase(found);
-    return faults;
+    auto& traps = traps_[node.index()];
+    for (auto each = traps.begin(); each != traps.end(); ++each) {
+        std::vector<Fault> faults = each->second(moment);
+        if (faults.empty()) continue;
+        traps.erase(each);
+        return faults;
+    }
+    return {};
 }
 
 const Nemesis& ambush_nemesis() {

@@ -29,9 +29,12 @@ class Ambushes {
     std::vector<Fault> spring(const SimNode& node, Moment moment,
                               const std::vector<SimNode*>& brokers);
 
-    // An ambush for one particular moment. It sees every moment of its node until it returns faults, or another replaces it.
+    // An ambush for one particular moment. It sees every moment of its node until it returns faults, or another of its family
+    // replaces it.
     using Trap = std::function<std::vector<Fault>(Moment)>;
-    void lay_trap(const SimNode& node, Trap trap) { traps_[node.index()] = std::move(trap); }
+    void lay_trap(const SimNode& node, std::string_view family, Trap trap) {
+        traps_[node.index()][family] = std::move(trap);
+    }
     std::vector<Fault> spring_trap(const SimNode& node, Moment moment);
 
   private:
@@ -43,7 +46,8 @@ class Ambushes {
 
     std::map<std::uint32_t, Ambush> lying_;               // by the index of the node
     std::map<std::uint64_t, std::uint64_t> seen_counts_;  // by kind
-    std::map<std::uint32_t, Trap> traps_;                 // by the index of the node
+    // By the index of the node, and by family.
+    std::map<std::uint32_t, std::map<std::string_view, Trap>> traps_;
 };
 
 }  // namespace mortar::sim

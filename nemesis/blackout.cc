@@ -127,7 +127,7 @@ class NewLog final : public Nemesis {
     }
 
     bool apply(const FaultScene& scene, SimNode& node, const Fault& fault) const override {
-        scene.ambushes.lay_trap(node, NewLogTrap(scene, fault));
+        scene.ambushes.lay_trap(node, name(), NewLogTrap(scene, fault));
         return node.alive();
     }
 };

@@ -73,7 +73,7 @@ const std::vector<const Nemesis*>& swarm_nemeses(std::size_t broker_count) {
         &rolling_nemesis(),      &slow_file_nemesis(), &file_fail_nemesis(), &blackout_nemesis(),
         &blackout_rot_nemesis(), &new_log_nemesis(),   &wipe_nemesis(),      &upgrade_nemesis(),
         &ambush_nemesis(),       &tail_rot_nemesis(),  &old_image_nemesis(), &block_rot_nemesis(),
-        &late_frames_nemesis()};
+        &late_frames_nemesis(),  &midway_nemesis()};
     return broker_count == 1 ? ONE : SEVERAL;
 }
 

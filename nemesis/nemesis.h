@@ -129,6 +129,7 @@ const Nemesis& ambush_nemesis();
 const Nemesis& tail_rot_nemesis();
 const Nemesis& block_rot_nemesis();
 const Nemesis& late_frames_nemesis();
+const Nemesis& midway_nemesis();
 // Outside the fault model, so it is selected by name only, never by swarm or all.
 const Nemesis& wild_clock_nemesis();
 

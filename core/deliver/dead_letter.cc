@@ -166,6 +166,7 @@ Result<std::vector<DeadLetterWriter::Fate>> DeadLetterWriter::write_all(
         uncommitted_bytes += letter.key.size() + letter.value.size() + letter.extensions.size();
     }
     if (last == Sequence(0)) return fates;
+    MORTAR_SOMETIMES(deaths.size() > 1, "dead letter: several are appended");
     MORTAR_TRY(wait_committed(fiber, twin_key, *log, last));
     for (std::size_t i = 0; i < deaths.size(); ++i) {
         // The topic has the only copy, which retention must keep under any later policy.

@@ -312,6 +312,8 @@ const std::vector<RareEvent>& rare_events() {
         {BOTH, "burial: an intent outlived its leader",
          "a dead letter was begun, the leader died, the next one finishes it", OFTEN},
         {BOTH, "dead letter: appended", "and not committed yet: a moment for an ambush", OFTEN},
+        {BOTH, "dead letter: several are appended", "the next leader must find each of them",
+         OFTEN},
         {BOTH, "dead letter: an earlier try had written it",
          "and finds that it was written: no second one", OFTEN},
         {THREE, "burial: the twin takes no letter", "the message stays where it is"},

@@ -1,6 +1,6 @@
-// 131: a leader takes only the steps that the operator has asked for, and changes the voters only once the step interval has passed,
-// and only if a majority of the present voters and of the next ones is sound as far as it can know.
-// A step is judged with its first INSTALL, whether or not it is ever established.
+// 131: a leader takes only the steps that the operator has asked for, and only from an epoch that it has led. It changes the voters
+// only once the step interval has passed, and only if a majority of the present voters and of the next ones is sound as far as it can
+// know. A step is judged with its first INSTALL, whether or not it is ever established.
 #include <fmt/format.h>
 
 #include "sim/checkers/checkers.h"
@@ -39,7 +39,7 @@ class StepsRequested final : public Checker {
         standing_.on_sent(frame);
         if (frame.op != peer::Op::INSTALL) return;
         const auto install = frame.as<peer::Install>();
-        if (!began_at_.try_emplace(install.leader_epoch, frame.now).second) return;
+        if (!terms_.try_emplace(install.leader_epoch, frame.from, frame.now).second) return;
         const auto& epochs = world_.members->epochs();
         const auto base = std::find_if(
             std::make_reverse_iterator(epochs.lower_bound(install.leader_epoch)), epochs.rend(),
@@ -51,9 +51,15 @@ class StepsRequested final : public Checker {
                                     frame.from + 1, base->first.value, install.leader_epoch.value)};
         };
         judge(is_requested(base->second, next), "each step is part of a requested change", seen);
-        const auto began = began_at_.find(base->first);
-        if (next.voters == base->second.voters || began == began_at_.end()) return;
-        judge(on_fastest_clock(frame.now - began->second) >= step_interval_ ||
+        const auto term = terms_.find(base->first);
+        if (term == terms_.end()) return;
+        const bool is_inherited = std::any_of(
+            epochs.find(base->first), epochs.lower_bound(install.leader_epoch),
+            [&](const auto& each) { return each.second.membership == next.membership; });
+        judge(is_inherited || term->second.leader == frame.from,
+              "only the leader of an epoch takes a step from it", seen);
+        if (next.voters == base->second.voters) return;
+        judge(on_fastest_clock(frame.now - term->second.began_at) >= step_interval_ ||
                   !world_.clocks_keep_margin,
               "the voters change only a step interval after the last election", seen);
         const BrokerSet sound = ~standing_.weak_at_end(base->first, HEARTBEATS_AFTER_DECISION);
@@ -63,6 +69,11 @@ class StepsRequested final : public Checker {
     }
 
   private:
+    struct Term {
+        std::size_t leader;
+        MonoTime began_at;  // its first INSTALL
+    };
+
     // A leader lets its requests finish for half a second, and then takes the step.
     static constexpr std::size_t HEARTBEATS_AFTER_DECISION = 6;
 
@@ -99,8 +110,8 @@ class StepsRequested final : public Checker {
     const WorldView& world_;
     Duration step_interval_;
     FollowerStanding standing_{world_};
-    std::vector<MembershipChange> changes_;     // all that were sent
-    std::map<LeaderEpoch, MonoTime> began_at_;  // its first INSTALL
+    std::vector<MembershipChange> changes_;  // all that were sent
+    std::map<LeaderEpoch, Term> terms_;
 };
 
 }  // namespace

@@ -17,6 +17,9 @@ bool cursor_holds(const model::Progress& cursor, const model::LedgerEntry& entry
     const model::Progress::Unsettled& message = found->second;
     if (entry.type == INTENT) return message.has_intent;
     if (entry.type != FAIL && entry.type != DEFER) return false;
+    const bool still_waits = entry.type == DEFER && message.next == model::Next::WAIT &&
+                             message.failures == entry.failures;
+    if (still_waits && message.due_unix_ms != entry.due_unix_ms) return false;
     return message.failures >= entry.failures &&
            (entry.next != model::Next::DIE || message.next == model::Next::DIE);
 }

@@ -58,6 +58,7 @@ std::vector<std::pair<std::string, std::string>> nemesis_help() {
         {"tail-rot", "a log's last record is corrupted on one broker of a cluster"},
         {"block-rot", "blocks are zeroed, misdirected or cut off on one broker of a cluster"},
         {"late-frames", "single frames between two brokers are late, on one connection"},
+        {"midway", "a leader stops halfway through work that it seldom does, and may lead again"},
         {"store-flaky", "requests to the object store fail, come late, or get garbled responses"},
         {"store-outage", "the object store refuses or hangs, for all brokers or for one"},
         {"store-rot", "objects are lost or damaged, until an operator restores them"},

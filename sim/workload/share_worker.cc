@@ -240,7 +240,14 @@ class ShareWorker final : public KafkaEpisode {
         return {};
     }
 
-    Result<void> run_jobs(Fiber& fiber, const std::vector<Job>& jobs) {
+    Result<void> run_jobs(Fiber& fiber, std::span<const Job> jobs) {
+        // Jobs that are rejected together get their dead letters together.
+        if (jobs.size() > 1 && at_times(5)) {
+            const std::size_t count = std::min<std::size_t>(jobs.size(), 2 + rng_.below(3));
+            for (const Job& job : jobs.first(count))
+                answers_[job.place] = kafka_wire::AcknowledgeType::REJECT;
+            jobs = jobs.subspan(count);
+        }
         for (const Job& job : jobs) {
             if (job.value.starts_with(JobQueue::POISON) || at_times(60)) {
                 restart();

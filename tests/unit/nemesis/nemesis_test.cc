@@ -55,7 +55,7 @@ TEST_F(NemesisTest, families_are_parsed_by_name) {
     EXPECT_EQ(format_families(parse_families("all", 1, 3).value()),
               "kill,power,torn,pause,reset,partition,clock,slow-disk,fsync-fail,disk-full,bitrot,"
               "slow-net,rolling,slow-file,file-fail,blackout,blackout-rot,new-log,wipe,upgrade,"
-              "ambush,tail-rot,old-image,block-rot,late-frames");
+              "ambush,tail-rot,old-image,block-rot,late-frames,midway");
     for (const Nemesis* nemesis : all_nemeses())
         EXPECT_EQ(parse_families(nemesis->name(), 1).value(), std::vector{nemesis});
     EXPECT_TRUE(parse_families("kill,flood", 1).is(ErrorCode::INVALID_ARGUMENT));
@@ -216,7 +216,7 @@ TEST_F(ClusterNemesisTest, faults_that_last_are_over_at_the_end_of_the_span) {
     for (std::uint64_t seed = 1; seed <= 40; ++seed) {
         for (const char* family :
              {"partition", "slow-net", "slow-disk", "fsync-fail", "disk-full", "slow-file",
-              "file-fail", "blackout", "blackout-rot", "new-log", "late-frames"}) {
+              "file-fail", "blackout", "blackout-rot", "new-log", "late-frames", "midway"}) {
             for (const Fault& fault : plan_faults({find_nemesis(family)}, seed, parameters))
                 ASSERT_LE(fault.at + fault.duration, parameters.end) << format_fault(fault);
         }
@@ -541,6 +541,28 @@ TEST_F(ClusterNemesisTest, late_frames_let_another_connection_overtake_and_end_i
     }
     b1.kill();
     b2.kill();
+}
+
+TEST_F(ClusterNemesisTest, midway_stops_the_broker_of_its_event_and_then_often_the_next_leader) {
+    leading = &b2;
+    std::set<std::string> strikes;
+    for (std::uint64_t draw = 1; draw <= 40; ++draw) {
+        runner.apply({world.now(), "midway", "broker1", seconds(10), draw});
+        const std::size_t before = runner.history().size();
+        runner.on_moment(b1, {"dead letter: appended"});
+        runner.on_moment(b3, {"members: a step begins"});
+        world.run_for(seconds(1));
+        ASSERT_EQ(runner.history().size(), before);
+        runner.on_moment(b1, {"members: a step begins"});
+        world.run_for(seconds(9));
+        EXPECT_TRUE(b1.alive() && !b1.paused() && !b2.paused());
+        std::string text;
+        for (std::size_t i = before; i < runner.history().size(); ++i)
+            text += runner.history()[i].family + " " + runner.history()[i].node + ";";
+        strikes.insert(text);
+    }
+    EXPECT_EQ(strikes,
+              (std::set<std::string>{"", "kill broker1;", "pause broker1;pause broker2;"}));
 }
 
 TEST_F(ClusterNemesisTest, slow_net_delays_narrows_or_lets_only_small_frames_pass) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "core/base/json.h"
+#include "nemesis/midway.h"
 #include "sim/base/rare_events.h"
 #include "sim/search/sweep_result.h"
 
@@ -46,6 +47,11 @@ TEST(Tally, tells_assertions_apart_by_their_line) {
     tally.add(failed(2, 0, "stops", "core/log/segment.cc:99: a < b"));
     tally.add(failed(3, 0, "stops", "core/log/segment.cc:12: a < b"));
     EXPECT_EQ(tally.failures().size(), 2u);
+}
+
+TEST(RareEvents, include_those_at_which_midway_strikes) {
+    for (const std::string_view name : MIDWAY_EVENTS)
+        EXPECT_NE(find_rare_event(name), nullptr) << name;
 }
 
 TEST(Tally, names_expected_rare_events_that_no_seed_showed) {

@@ -190,6 +190,8 @@ Result<void> BrokerProcess::launch(const std::string& program, std::size_t node_
     writer.key("listen_client").string(client_address_);
     writer.key("listen_peer").string(peer_address_);
     writer.key("listen_admin").string(admin_address_);
+    // It listens on loopback, or in a network of the program that has started it.
+    writer.key("admin_requires_token").boolean(false);
     for (const auto& [key, value] : settings)
         writer.key(key).number(value);
     if (joins_) writer.key("join").boolean(true);

@@ -34,6 +34,9 @@ class EarlierRelease(Proxy):
 
 @scenario(first=UNSUPPORTED_VERSION, without_groups=UNKNOWN_OP, without_group_settings=MALFORMED_PAYLOAD)
 def release_before_0_5_0_is_refused(world: World, code: int) -> None:
+    if world.tls:
+        world.notes.append("not applicable: the proxy reads plain frames")
+        return
     world.start()
     proxy = world.enter_context(contextlib.closing(EarlierRelease(world, code)))
     client, opened = world.start_client(proxy.address)

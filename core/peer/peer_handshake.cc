@@ -153,8 +153,8 @@ Result<HandshakeResult> handshake_dialing(Fiber& fiber, Conn& conn, PeerFrameRea
     Result<Welcome> heard = talk.hear<Welcome>();
     if (heard.is(ErrorCode::CONNECTION_CLOSED)) {
         return make_error(ErrorCode::AUTH_FAILED,
-                          "it refused this node, and its log says why: another auth/peer.key, or "
-                          "node_id and peers that do not go together");
+                          "it refused this node, and its log says why: another auth/peer.key, a "
+                          "wrong node_id, or a new node that cluster change has not added yet");
     }
     if (!heard.ok()) return std::move(heard).error();
     Welcome welcome = std::move(heard).value();
@@ -201,8 +201,9 @@ Result<HandshakeResult> handshake_accepting(Fiber& fiber, Conn& conn, PeerFrameR
     if (proof.node_id == own || !(may_be_new || is_peer(proof.node_id))) {
         return make_error(
             ErrorCode::INVALID_CONFIG,
-            fmt::format("it says that it is node {}, which is {}; check node_id and peers there",
-                        proof.node_id.value, proof.node_id == own ? "this node" : "not in peers"));
+            fmt::format("it says that it is node {}, which is {}; check node_id and peers there{}",
+                        proof.node_id.value, proof.node_id == own ? "this node" : "not in peers",
+                        proof.node_id == own ? "" : ", or add it with cluster change --add"));
     }
     agreed.accepting = own;
     // Whoever dialed another node by this address reads here who answers.

@@ -20,7 +20,7 @@ exit codes: 0 clean, 1 violation, 2 bad arguments, 3 too little coverage, 4 non-
 
 examples:
   sim --seed 7                               one run of three brokers, with fault families that the seed selects
-  sim --seed 7 --nemesis partition           only network partitions
+  sim --seed 7 --nemesis partition           network partitions as the only random faults
   sim --seed 7 --nodes 1                     a single broker
   sim --seed 7 --verbose                     also print the parameters, checkers and rare events
   sim --seed 7 --log                         also print the logs of brokers and clients

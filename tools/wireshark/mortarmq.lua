@@ -20,7 +20,14 @@ local function names_long_id(seen) return seen.partition_count == LONG_ID and (h
 local function adds_partitions(seen) return seen.action == 4 end
 local function is_about_loss(seen) return seen.action == 5 or seen.action == 6 end
 local function moves_leader(seen) return seen.action == 8 end
-local function is_bounded_purge(seen) return seen.action == 2 and seen.fields == 128 end
+local function is_bounded_purge(seen) return (seen.action == 2 or seen.action == 12) and seen.fields == 128 end
+local function reconfigures(seen) return seen.action == 13 or seen.action == 15 end
+local function is_lookup_with(bit)
+    return function(seen) return seen.flags % 16 == 2 and has_flag(bit)(seen) end
+end
+local function has_rest(bytes)
+    return function(seen) return seen.rest_bytes == bytes end
+end
 
 local properties = "timestamp_unix_ms u64, headers_len u32, headers"
 local stored_message = "partition u16, sequence u64, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value, " .. properties
@@ -28,6 +35,19 @@ local stored_message = "partition u16, sequence u64, producer_id u64, producer_s
 local function has_terms(seen) return seen.result_len >= 26 end
 local hold = { "", "hold u8, group_len u16, group", "hold {hold} {group}",
     optional = { "", "settings_len u16, *settings", "{settings_len} settings" } }
+local hold_or_preview = { hold[1], hold[2], hold[3],
+    optional = { "", "unsettled_count u64", "{unsettled_count} unsettled", when = has_rest(8), otherwise = hold.optional } }
+local new_settings = { "", "settings_len u16, settings", rename = { settings_len = "new_settings_len", settings = "new_settings" } }
+local topic_options = { "", "fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "with options", when = is_lookup_with(64),
+    optional = { "", "compaction u8, local_max_bytes u64", optional = new_settings },
+    otherwise = { "", "partitioner u8", "proposes {partitioner}", when = is_lookup_with(32) } }
+local manage = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
+    optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge,
+        otherwise = { "", "partition_total u16", "{partition_total} partitions", when = adds_partitions,
+            otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss,
+                otherwise = { "", "successor u16", "to node {successor}", when = moves_leader,
+                    otherwise = { "", "compaction u8", when = reconfigures, optional = new_settings } } } } },
+    otherwise = topic_options }
 local client = {
     name = "mortarmq",
     title = "MortarMQ",
@@ -38,11 +58,7 @@ local client = {
             "version {protocol_version}",
             optional = { "", "client_name_len u8, client_name", "name {client_name}", when = is_named } },
         [0x02] = { "DECLARE", "topic_len u16, topic, partition_count u16, flags u16", "{topic}", may_end_with_id = true,
-            optional = { "", "action u8, fields u8, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8", "{action}", when = is_manage,
-                optional = { "", "through_len u16, *through u64", "{through_len} bounds", when = is_bounded_purge,
-                    otherwise = { "", "partition_total u16", "{partition_total} partitions", when = adds_partitions,
-                        otherwise = { "", "partition u16, lost_through u64", "partition {partition} through {lost_through}", when = is_about_loss,
-                            otherwise = { "", "successor u16", "to node {successor}", when = moves_leader } } } } } },
+            optional = { "", "", optional = manage } },
         [0x03] = { "PUB", "topic_id u16, partition u16, producer_id u64, producer_seq u64, flags u16, key_len u16, key, value_len u32, value",
             "topic {topic_id}/{partition} seq {producer_seq}, {value_len} bytes",
             optional = { "", properties, "{headers_len} bytes of headers", when = has_flag(2),
@@ -105,10 +121,13 @@ local client = {
     },
     -- Of OK, by request_op.
     results = {
-        [0x01] = { "", "", optional = { "", "addresses_len u16, addresses" } },
+        [0x01] = { "", "", "", optional = { "", "addresses_len u16, addresses" } },
         [0x02] = { "", "topic_id u16, partition_count u16, created u8", "topic {topic_id}, {partition_count} partitions",
-            optional = { "", "format u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, removed_count u64, kept_count u64",
-                optional = hold } },
+            optional = { "", "",
+                optional = { "", "has_options u8", when = has_rest(1),
+                    otherwise = { "", "partitioner u8, initial_count u16", "{partitioner}", when = has_rest(3),
+                        otherwise = { "", "format u16, max_age_ms u64, max_bytes u64, when_settled u8, drops_unsettled u8, removed_count u64, kept_count u64",
+                            optional = hold_or_preview } } } } },
         [0x03] = { "", "sequence u64, durability u8, leader_epoch u64, commit_seq u64, result_flags u8", "seq {sequence}" },
         [0x04] = { "", "subscription_id u16, member_id u64, membership_epoch u32, assignment_epoch u32",
             "subscription {subscription_id}",
@@ -130,7 +149,8 @@ local client = {
     },
     values = {
         action = { [0] = "DESCRIBE", "ALTER", "PURGE", "RAISE_FORMAT", "ADD_PARTITIONS", "ASSESS_LOSS", "GIVE_UP", "CONFIGURE", "TRANSFER_LEADERSHIP",
-            "DESCRIBE_MEMBERS", "CHANGE_MEMBERS", "ADOPT_OBJECTS", "PREVIEW_PURGE", "PREVIEW_ALTER", "ASSESS_ADOPTION" },
+            "DESCRIBE_MEMBERS", "CHANGE_MEMBERS", "ADOPT_OBJECTS", "PREVIEW_PURGE", "PREVIEW_ALTER", "ASSESS_ADOPTION", "RECONFIGURE" },
+        partitioner = { [0] = "native", "java", "librdkafka", "sarama" },
         token_action = { [0] = "LIST", "CREATE", "REVOKE" },
         import_action = { [0] = "LIST", "DESCRIBE", "DECLARE", "APPEND", "READ", "TRIM", "COMMIT", "STOP", "PROMOTE", "LIST_GROUPS", "DELETE_OFFSETS", "REPORT",
             "PREVIEW", "LIST_OFFSETS", "REPLACE_OFFSETS", "REHEARSE", "LIST_LOGINS", "ACLS" },
@@ -177,7 +197,8 @@ local peer = {
             optional = { "", "is_full u8, is_failing u8, sync_ms u32", "disk full {is_full}, failing {is_failing}, sync {sync_ms} ms",
                 optional = { "", "needs_repair u8", "needs repair {needs_repair}",
                     optional = { "", "received_bytes u64, probe_bytes u32, probe_ms u32, resignation u8, store_access u8",
-                        "resignation {resignation}, store access {store_access}" } } } },
+                        "resignation {resignation}, store access {store_access}",
+                        optional = { "", "missing_bytes u64", optional = { "", "free_bytes u64, reserved_bytes u64" } } } } } },
         [18] = { "RELEASE", "leader_epoch u64, successor u16", "epoch {leader_epoch}, successor {successor}" },
         [19] = { "PRE_VOTE", "candidate_epoch u64", "epoch {candidate_epoch}" },
         [20] = { "PRE_VOTE_REPLY", "candidate_epoch u64, is_yes u8, is_blank u8, promised_epoch u64",
@@ -370,7 +391,7 @@ local function define(protocol)
 
     -- Adds the fields of message from offset on. Returns where they end, or nil and the field that the frame is too short for.
     local function add_fields(message, tvb, offset, tree, seen)
-    local function add_field(field)
+        local function add_field(field)
             local size = field.type and tonumber((field.type:match("%d+"))) or seen[field.name .. "_len"]
             if field.type and field.type:sub(1, 1) == "u" then size = size / 8 end
             local marker_bytes = size == 2 and long_marker_bytes(field.name, protocol.has_log_key or message.has_log_key, tvb, offset, seen) or 0
@@ -450,28 +471,26 @@ local function define(protocol)
 
     -- As add_fields, for the optional parts from part on. Adds to texts what they say in the info column.
     local function add_optional(part, tvb, offset, tree, seen, texts)
-            local limit = seen.result_ends or
-                          tvb : len() while part and (offset < limit or #part.fields == 0) and
-                                (not part.when or part.when(seen)) do local ends,
-                  short = add_fields(part, tvb, offset, tree, seen) if not ends then return nil,
-                  short end if part[3] then texts[#texts + 1] = describe(part, seen) end offset,
-                  part = ends,
-                  part.repeats and part or
-                      part.optional while part and part.otherwise and not part.when(seen) do part =
-                      part.otherwise end end return offset end
+        local limit = seen.result_ends or tvb:len()
+        while part and (offset < limit or #part.fields == 0) and (not part.when or part.when(seen)) do
+            local ends, short = add_fields(part, tvb, offset, tree, seen)
+            if not ends then return nil, short end
+            if part[3] then texts[#texts + 1] = describe(part, seen) end
+            offset, part = ends, part.repeats and part or part.optional
+            seen.rest_bytes = limit - offset
+            while part and part.otherwise and not part.when(seen) do part = part.otherwise end
+        end
+        return offset
+    end
 
-                          local function
-                          frame_bytes(tvb, _, offset)
-            local length = tvb(offset, 4)
-                : uint()-- A capture that began in the middle of a frame
-                : whatever comes is no beginning either,
-                  until a segment fits again.if length == 0 or length > protocol.length_max or
-                      not op_names [tvb(offset + 4, 1):uint()] then return tvb : len() -
-                          offset end return length +
-                          4 end
+    local function frame_bytes(tvb, _, offset)
+        local length = tvb(offset, 4):uint()
+        -- A capture that began in the middle of a frame: whatever comes is no beginning either, until a segment fits again.
+        if length == 0 or length > protocol.length_max or not op_names[tvb(offset + 4, 1):uint()] then return tvb:len() - offset end
+        return length + 4
+    end
 
-                              local function
-                              dissect_frame(tvb, pinfo, tree)
+    local function dissect_frame(tvb, pinfo, tree)
         local info = pinfo.cols.info
         local before = tostring(info)
         if before ~= "" and before:sub(1, 1) ~= "(" then info:append("; ") end

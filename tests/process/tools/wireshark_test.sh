@@ -141,6 +141,10 @@ expect_request 02 "0001 74 0000 000a 02 80 $policy 0002 $(u64 7)" through "DECLA
 expect_request 02 "0001 74 0000 000a 04 00 $policy 0008" partition_total "DECLARE t, ADD_PARTITIONS, 8 partitions;8"
 expect_request 02 "0001 74 0000 000a 05 00 $policy 0002 $(u64 0)" partition "DECLARE t, ASSESS_LOSS, partition 2 through 0;2"
 expect_request 02 "0001 74 0000 000a 06 00 $policy 0002 $(u64 7)" lost_through "DECLARE t, GIVE_UP, partition 2 through 7;7"
+settings="0008 0001 0001 61 0001 62"
+expect_request 02 "0001 74 0004 0042 01 $policy 01 $(u64 9) $settings" local_max_bytes "DECLARE t, with options;9"
+expect_request 02 "0001 74 0000 0032 02" partitioner "DECLARE t, proposes librdkafka;2"
+expect_request 02 "0001 74 0000 000a 0f 01 $policy 02 $settings" compaction "DECLARE t, RECONFIGURE;2"
 positions="0002 0000 $(u64 7) 0001 $(u64 8)"
 expect_request 11 "01 0001 67 0001 $positions" sequence "DESCRIBE GROUP g, 2 positions;7,8"
 expect_request 12 "0001 0002 02 $(u64 7) 0001" flags "LOCATE topic 1/2 SEQUENCE 7, peek;0x0001"
@@ -148,6 +152,10 @@ expect_request 13 "0001 0000 00000000 0000 $positions 0001 00000040" peek_bytes 
 expect_request 14 "0001 67 0001 $positions 0001 0005" group_id "SEEK group g topic 1, 2 partitions, expects group 5;5"
 
 expect_result 02 "0001 0004 01 0002 $policy $(u64 7 8) 01 0001 67" hold "OK DECLARE topic 1, 4 partitions, hold UNSETTLED g;1"
+expect_result 02 "0001 0004 01 0002 $policy $(u64 7 8) 01 0001 67 $(u64 3)" unsettled_count \
+    "OK DECLARE topic 1, 4 partitions, hold UNSETTLED g, 3 unsettled;3"
+expect_result 02 "0001 0004 01 01" has_options "OK DECLARE topic 1, 4 partitions;1"
+expect_result 02 "0001 0004 01 01 0002" initial_count "OK DECLARE topic 1, 4 partitions, java;2"
 expect_result 11 "0001 $policy 0001 $(u64 1 9 500) 01 04 0000" hold "OK DESCRIBE topic 1, 1 partitions, hold BACKUP;4"
 # This max_age_ms begins like the topic_len of a group.
 expect_result 11 "0001 $(u64 $((1 << 48)) 0) 00 00 0001 $(u64 1 9 500) 01 02 0001 67" group "OK DESCRIBE topic 1, 1 partitions, hold PARKED g;g"

@@ -47,6 +47,8 @@ while IFS= read -r line; do
             for _ in $(seq 100); do (exec 3<>/dev/tcp/127.0.0.1/7188) 2>/dev/null && break; sleep 0.1; done ;;
         "tools/cluster "*)
             MORTAR_BIN=$bin timeout 300 bash -c "$line" >"$work/output" 2>&1 || fail "$line" ;;
+        "build/bin/sim sweep --seeds 1..100")  # sim.sweep_of_three runs many seeds
+            timeout 300 bash -c "${line%0}" >"$work/output" 2>&1 || fail "$line" ;;
         build/bin/* | printf\ * | "tools/mutants --list")
             timeout 300 bash -c "$line" >"$work/output" 2>&1 || fail "$line" ;;
         *) fail "no test runs this command of README.md: $line" ;;

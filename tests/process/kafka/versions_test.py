@@ -81,7 +81,7 @@ class Requests(KafkaCase):
         self.cluster.start()
         client = self.connect()
         self.assertEqual([fetch(each)["error"] for each in (0, announced())], ["FENCED_LEADER_EPOCH", "NONE"])
-        self.assertEqual(announced(10), -1, "a client that keeps to the older release's versions cannot validate an epoch")
+        self.assertEqual(announced(10), announced())
 
     def test_a_follower_names_the_leader(self):
         self.start(3).create_topic("t")

@@ -198,6 +198,7 @@ class Scenario(unittest.TestCase):
     def assert_stored(self, payloads: list[str]) -> None:
         """The marker follows any surplus copy, because it has the same key."""
         self.publish("in/a", ["end"])
+        self.wait_for("the bridge to create the topic", lambda: '"in"' in "".join(self.mq("--json", "topics", "list")))
         self.group_count += 1
         expected = [*payloads, "end"]
         count = ["--count", str(len(expected)), "--timeout", "60"]

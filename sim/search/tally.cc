@@ -29,8 +29,8 @@ constexpr int CLUSTER_CHECKERS[] = {7, 9, 21, 22, 25};
 // Five seeds of 200.
 constexpr double UNDER_FAULTS_PERCENT_MIN = 2.5;
 // A single broker gives these nothing to judge.
-constexpr int NEVER_ON_ONE_NODE[] = {7,  9,  21, 22, 25, 40,  43,  60,  61,  62,
-                                     63, 76, 77, 79, 85, 130, 160, 161, 162, 220};
+constexpr int NEVER_ON_ONE_NODE[] = {7,  9,  21, 22, 25,  36,  40,  43,  60,  61,  62, 63,
+                                     76, 77, 79, 85, 130, 131, 160, 161, 162, 163, 220};
 // These judge scripts that are written for three brokers.
 constexpr int NEVER_ON_FIVE_NODES[] = {61, 62, 63, 76, 85};
 constexpr std::size_t PLACE_BYTES_MAX = 200;
@@ -206,7 +206,7 @@ std::vector<std::string> Tally::too_gentle() const {
     for (const int checker : expected_checkers(run_, seed_count(), has_clusters())) {
         const bool is_off =
             (checker == 16 && !checks_determinism_) ||
-            ((checker == 130 || checker == 220) && !draws_member_changes(run_)) ||
+            ((checker == 130 || checker == 131 || checker == 220) && !draws_member_changes(run_)) ||
             (checker == 26 && has_only_released_clients(run_)) ||
             (has_five_nodes(run_) && std::ranges::count(NEVER_ON_FIVE_NODES, checker) > 0);
         const auto judged = checks_.find(checker);

@@ -6,6 +6,7 @@
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
+#include "core/partition/node_storage.h"
 
 namespace mortar {
 namespace {
@@ -55,6 +56,17 @@ Result<NodeIdentity> create_identity(Fiber& fiber, Env& env, const Config& confi
     MORTAR_TRY(write_new_file(fiber, env.disk, IDENTITY_TMP, as_byte_span(text)));
     MORTAR_TRY(publish_file(fiber, env.disk, "", IDENTITY_TMP, IDENTITY_NAME));
     return identity;
+}
+
+// Without a journal, nothing else says which logs had records. Such a directory got its topics/ with its first log.
+Result<void> check_volume_is_mounted(Fiber& fiber, Disk& disk) {
+    const Result<std::vector<DirEntry>> entries = disk.list(fiber, "topics");
+    if (entries.is(ErrorCode::NOT_FOUND)) return {};
+    if (!entries.ok()) return entries.error();
+    const auto is_log = [](const DirEntry& entry) { return entry.name != "lost+found"; };
+    if (std::ranges::any_of(*entries, is_log)) return {};
+    if (disk.open(fiber, ACCEPT_DATA_LOSS_FILE_NAME, OpenMode::READ).ok()) return {};
+    return unaccepted_loss("topics/ is empty");
 }
 
 Result<void> check_identity(const NodeIdentity& identity, const Config& config) {
@@ -142,8 +154,10 @@ Result<void> DataFolder::migrate(Fiber& fiber, Env& env) {
     if (found >= STORAGE_FORMAT_MIN) return {};
     // A used journal proves that the identity file is an old copy, and its records count.
     if (!format_has_journal(found) &&
-        !MORTAR_TRY(is_journal_used(fiber, env.disk, JOURNAL_DIRECTORY)))
+        !MORTAR_TRY(is_journal_used(fiber, env.disk, JOURNAL_DIRECTORY))) {
+        MORTAR_TRY(check_volume_is_mounted(fiber, env.disk));
         MORTAR_TRY(create_journal(fiber, env));
+    }
     MORTAR_TRY(raise_format(fiber, env.disk, STORAGE_FORMAT_MIN));
     env.log.info("directory_migrated",
                  {{"from", std::to_string(found)}, {"to", std::to_string(STORAGE_FORMAT_MIN)}});

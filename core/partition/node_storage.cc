@@ -241,6 +241,10 @@ Result<void> NodeStorage::refuse_unless_accepted(const std::string& found) {
         is_progress_void_ = true;
         return {};
     }
+    return unaccepted_loss(found);
+}
+
+Error unaccepted_loss(const std::string& found) {
     return make_error(ErrorCode::DAMAGED,
                       found + ". Mount its volume or put it back. If it is lost, create the file " +
                           ACCEPT_DATA_LOSS_FILE_NAME +

@@ -26,6 +26,8 @@ namespace mortar {
 inline constexpr const char* ACCEPT_LOSS_FILE_NAME = "accept-journal-loss";
 // In any data directory, it permits one start with parts that are missing, old or unreadable.
 inline constexpr const char* ACCEPT_DATA_LOSS_FILE_NAME = "accept-data-loss";
+// Refuses a start, and tells the operator what to do about the finding.
+Error unaccepted_loss(const std::string& found);
 
 struct StorageOptions {
     NodeId node_id;

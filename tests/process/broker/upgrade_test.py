@@ -76,6 +76,19 @@ class Upgrade(ReleaseCase):
     def test_one_node(self):
         self.check(1, "one.tar.gz")
 
+    def test_an_unmounted_volume_is_refused_and_loses_nothing(self):
+        self.prepare_release(RELEASE, 1)
+        [node] = self.cluster.nodes
+        topics, volume = node.data / "topics", self.cluster.root / "volume"
+        topics.rename(volume)
+        topics.mkdir()
+        node.start()
+        self.assertEqual(node.process.wait(timeout=60), 4)
+        self.assertIn("Mount its volume", node.log.read_text())
+        volume.rename(topics)
+        self.cluster.start()
+        self.expect_messages()
+
     def test_three_nodes(self):
         self.check(3, "three.tar.gz")
 

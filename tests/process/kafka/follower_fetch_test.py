@@ -30,7 +30,7 @@ class FollowerCase(RightsCase):
     patience_s = 150  # librdkafka waits a minute for a silent node
 
     def start_with_racks(self, source, count=3, **settings):
-        cluster = self.prepare(count, kafka_fetch_from=source, kafka_initial_rebalance_delay_ms=0, **settings)
+        cluster = self.prepare(count, kafka_fetch_from=source, kafka_initial_rebalance_delay_ms=250, **settings)
         for node in cluster.nodes:
             node.configure(rack=f"zone-{node.number}")
         self.cli = cluster.start().cli

@@ -28,7 +28,7 @@ def named(prefix, count):
 
 class RestoreCase(TransactionCase):
     def start_with_topic(self, node_count=1, *options):
-        self.cli = self.start(node_count, kafka_initial_rebalance_delay_ms=0).cli
+        self.cli = self.start(node_count, kafka_initial_rebalance_delay_ms=250).cli
         self.cli("topics", "create", "t", "--partitions", 1, *options)
 
     def write(self, prefix, count):

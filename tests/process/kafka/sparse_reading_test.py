@@ -28,7 +28,7 @@ def keyed(keys, value=b"v"):
 class SparseCase(KafkaCase):
     def setUp(self):
         super().setUp()
-        self.start(kafka_initial_rebalance_delay_ms=0)
+        self.start(kafka_initial_rebalance_delay_ms=250)
         self.connect()
         self.s.topic()
         self.client = self.enterContext(mortarmq.Client(self.cluster.addresses))

@@ -81,8 +81,8 @@ class Broker(TestModeCase):
         self.assertEqual([path.parent.name for path in self.root.glob("*/identity")], ["kept"])
 
     def test_variables_override_its_defaults_and_dev_keeps_its_own(self):
-        for command, expected in (([BROKER, "--test"], [1, 0, True]), ([BROKER, "--dev", "--kafka"], [4, 3000, False]),
-                                  (["MORTARMQ_PARTITION_DEFAULT_COUNT=3", BROKER, "--test"], [3, 0, True])):
+        for command, expected in (([BROKER, "--test"], [1, 250, True]), ([BROKER, "--dev", "--kafka"], [4, 3000, False]),
+                                  (["MORTARMQ_PARTITION_DEFAULT_COUNT=3", BROKER, "--test"], [3, 250, True])):
             found = self.settings(*command)
             self.assertEqual([found[key] for key in ("partition_default_count", "kafka_initial_rebalance_delay_ms", "admin_console")], expected)
 

@@ -336,8 +336,9 @@ int main(int argc, char** argv) {
                              "run a single node on 127.0.0.1 without a configuration file");
     auto* test = app.add_flag(
         "--test", arguments.settings.test,
-        "as --dev --kafka, with temporary data, free ports, one partition by default, no rebalance "
-        "delay and the console; prints its addresses when ready, and ends with its parent");
+        "as --dev --kafka, with temporary data, free ports, one partition by default, a short "
+        "rebalance delay and the console; prints its addresses when ready, and ends with its "
+        "parent");
     const auto single_node_options = {
         app.add_option("--data-dir", arguments.settings.data_dir,
                        "data directory for --dev (default: ./data), or one that --test keeps"),

@@ -91,9 +91,11 @@ Result<std::vector<ConfigOverride>> dev_listeners(const SettingsArguments& argum
 }
 
 std::vector<ConfigOverride> test_defaults() {
-    return {{"--test", "partition_default_count", "1"},
-            {"--test", "kafka_initial_rebalance_delay_ms", "0"},
-            {"--test", "admin_console", "true"}};
+    return {
+        {"--test", "partition_default_count", "1"},
+        // kafka-python asks for its topics 100 ms after it joins, and can stall if it must assign them sooner.
+        {"--test", "kafka_initial_rebalance_delay_ms", "250"},
+        {"--test", "admin_console", "true"}};
 }
 
 Result<void> allow_anonymous_clients(Config& config) {

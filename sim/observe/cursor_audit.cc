@@ -17,9 +17,6 @@ bool cursor_holds(const model::Progress& cursor, const model::LedgerEntry& entry
     const model::Progress::Unsettled& message = found->second;
     if (entry.type == INTENT) return message.has_intent;
     if (entry.type != FAIL && entry.type != DEFER) return false;
-    const bool still_waits = entry.type == DEFER && message.next == model::Next::WAIT &&
-                             message.failures == entry.failures;
-    if (still_waits && message.due_unix_ms != entry.due_unix_ms) return false;
     return message.failures >= entry.failures &&
            (entry.next != model::Next::DIE || message.next == model::Next::DIE);
 }
@@ -42,10 +39,16 @@ void CursorAudit::on_cursor(const Position& position, std::uint64_t group, std::
         return;
     }
     const model::Progress cursor = to_model(*decoded);
+    // By sequence. A message is deferred again after each NACK with a delay, and if the wall clock falls behind its due time.
+    std::map<std::uint64_t, std::pair<Position, std::uint64_t>> last_due_times;
     for (const auto& [at, first, count] : recent) {
         if (at.leader_epoch != position.leader_epoch || at > position) continue;
         for (model::LedgerEntry entry = first; entry.sequence < first.sequence + count;
              ++entry.sequence) {
+            if (entry.type == model::LedgerEntry::Type::DEFER) {
+                auto& last = last_due_times[entry.sequence];
+                last = std::max(last, {at, entry.due_unix_ms});
+            }
             if (cursor_holds(cursor, entry)) continue;
             finding_ = Seen{fmt::format(
                 "in generation {}, that of group {} and partition {} lacks the entry of type {} "
@@ -54,6 +57,16 @@ void CursorAudit::on_cursor(const Position& position, std::uint64_t group, std::
                 cursor.describe())};
             return;
         }
+    }
+    for (const auto& [sequence, message] : cursor.unsettled) {
+        const auto last = last_due_times.find(sequence);
+        if (message.next != model::Next::WAIT || last == last_due_times.end() ||
+            message.due_unix_ms == last->second.second)
+            continue;
+        finding_ = Seen{fmt::format(
+            "in generation {}, that of group {} and partition {} has sequence {} due at {}, not {}",
+            position.generation, group, partition, sequence, message.due_unix_ms,
+            last->second.second)};
     }
     std::erase_if(recent, [&position](const Entries& each) { return each.position < position; });
 }

@@ -200,7 +200,7 @@ def services_in(compose_yaml: str) -> dict[str, Any]:
 def documented_services(build: pathlib.Path, work: pathlib.Path) -> dict[str, Any]:
     """Runs the documented commands that come before the engine's, and returns what compose makes of the files."""
     block = (SOURCE / "docs/containers.md").read_text().split("## Three nodes")[1].split("```sh\n")[1]
-    commands = block[:block.index("docker compose")].replace("sudo ", "")
+    commands = block[:block.rindex("\n", 0, block.index("docker compose")) + 1].replace("sudo ", "")
     (work / "tools").symlink_to(SOURCE / "tools")
     done = run("bash", "-ec", f"{{ {commands} }} >&2; docker-compose --profile cli config", cwd=work,
                env=os.environ | {"PATH": f"{build}/bin:{os.environ['PATH']}"})

@@ -23,6 +23,9 @@ void SimDisk::before_corruption(const std::string& path, InodeNumber number) {
     };
     tell(state_.inode(number).durable);
     if (state_.is_dirty(number)) tell(state_.inode(number).cached);
+    // Until a rename is synced, the name stands for another file too.
+    if (const auto durable = state_.find_durable(path); durable && *durable != number)
+        tell(state_.inode(*durable).durable);
 }
 
 void SimDisk::on_corruption_during_write(const std::string& path, std::span<const ByteSpan> parts) {

@@ -359,6 +359,8 @@ void LogFollower::advance_segment(const Image& image, const std::string& path, S
     if (segment.offset <= HEAD_BYTES) {
         const std::vector<std::byte> header = image.read(path, 0, BLOCK_HEAD_BYTES);
         segment.has_blocks = header.size() >= HEAD_BYTES && header[HEAD_BYTES - 1] == std::byte{2};
+        // A misdirected block in place of the header has valid records, and no mark would show that they are foreign.
+        if (!segment.has_blocks && !as_string_view(header).starts_with("MMQS")) return;
         segment.salt = salt_of_segment(header, folder_, segment.base_sequence);
     }
     segment.offset = std::max(segment.offset, segment.has_blocks ? MARKED_BLOCK_BYTES : HEAD_BYTES);

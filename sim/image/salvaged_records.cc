@@ -59,18 +59,27 @@ bool SalvagedRecords::contains(PartitionKey log, Sequence sequence, const Accept
     return std::any_of(first, end, [&](const auto& entry) { return accept(entry.second); });
 }
 
-void SalvagedRecords::fill_holes(PartitionKey key, Sequence last, const Accept& is_in_another_log,
+void SalvagedRecords::exclude_misdirected(const std::string& path, ByteSpan corrupted) {
+    SalvagedRecords found;
+    found.add_bytes(path, corrupted);
+    for (const auto& [log, records] : found.records_) {
+        for (const auto& [sequence, record] : records) {
+            if (!contains(log, Sequence(sequence),
+                          [&](const SeenRecord& known) { return known == record; }))
+                misdirected_[log].push_back(record);
+        }
+    }
+}
+
+void SalvagedRecords::fill_holes(PartitionKey key, Sequence last,
                                  std::map<std::uint64_t, SeenRecord>& log) const {
     const auto found = records_.find(key);
     if (found == records_.end()) return;
-    const auto rank = [&](const SeenRecord& record) {
-        return std::pair(!is_in_another_log(record), record.leader_epoch);
-    };
     std::map<std::uint64_t, SeenRecord> fillers;
     for (const auto& [sequence, record] : found->second) {
         if (sequence > last.value || find_covering(log, sequence) != nullptr) continue;
         const auto [filler, is_first] = fillers.try_emplace(sequence, record);
-        if (!is_first && rank(record) > rank(filler->second)) filler->second = record;
+        if (!is_first && record.leader_epoch > filler->second.leader_epoch) filler->second = record;
     }
     log.merge(fillers);
 }
@@ -78,7 +87,8 @@ void SalvagedRecords::fill_holes(PartitionKey key, Sequence last, const Accept& 
 void SalvagedRecords::add_record(PartitionKey log, const ParsedRecord& parsed) {
     for (const SeenRecord& record : parsed.messages()) {
         if (contains(log, Sequence(record.sequence),
-                     [&](const SeenRecord& known) { return known == record; }))
+                     [&](const SeenRecord& known) { return known == record; }) ||
+            std::ranges::contains(misdirected_[log], record))
             continue;
         records_[log].emplace(record.sequence, record);
         if (log.topic_id == LEDGER_TOPIC)

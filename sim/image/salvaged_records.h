@@ -23,11 +23,12 @@ class SalvagedRecords {
     void add_log(const Image& image, PartitionKey log);
     // Cheaper, but looks only where this record would be if it was appended since the last look.
     void add_appended(const Image& image, PartitionKey log, Sequence sequence);
+    // Right after a corruption of a segment whose intact bytes were added. Any other record in it is misdirected, and never counts.
+    void exclude_misdirected(const std::string& path, ByteSpan corrupted);
 
     bool contains(PartitionKey log, Sequence sequence, const Accept& accept) const;
-    // Adds what the log lacks up to `last`. Of two records with one sequence, that of the later leader counts, unless a
-    // misdirected write may have brought it from another log.
-    void fill_holes(PartitionKey key, Sequence last, const Accept& is_in_another_log,
+    // Adds what the log lacks up to `last`. Of two records with one sequence, that of the later leader counts.
+    void fill_holes(PartitionKey key, Sequence last,
                     std::map<std::uint64_t, SeenRecord>& log) const;
     MutationId last_mutation() const { return last_mutation_; }
     const std::vector<LedgerRecord>& ledger() const { return ledger_; }
@@ -44,6 +45,7 @@ class SalvagedRecords {
 
     // After a truncation, a sequence can have a second record.
     std::map<PartitionKey, std::multimap<std::uint64_t, SeenRecord>> records_;
+    std::map<PartitionKey, std::vector<SeenRecord>> misdirected_;
     std::vector<LedgerRecord> ledger_;
     MutationId last_mutation_;
     std::map<std::string, Progress> files_;

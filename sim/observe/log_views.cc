@@ -88,17 +88,8 @@ std::optional<LogViews::Records> LogViews::without_damage(const BrokerNode& brok
     salvaged.add_log(image, key);
     if (const auto trimmed = image.trimmed->find(key); trimmed != image.trimmed->end())
         readable.insert(trimmed->second.begin(), trimmed->second.end());
-    const auto is_in_another_log = [&](const SeenRecord& record) {
-        return std::ranges::any_of(keys_, [&](PartitionKey other) {
-            if (other == key) return false;
-            const Records& held =
-                copy_in(image, broker.index(), Reader::SHOWN, other).log.records();
-            const auto found = held.find(record.sequence);
-            return found != held.end() && found->second == record;
-        });
-    };
     // Beyond what is synced, the original may have records that were truncated since.
-    salvaged.fill_holes(key, log->flushed_sequence(), is_in_another_log, readable);
+    salvaged.fill_holes(key, log->flushed_sequence(), readable);
     MORTAR_SOMETIMES(true, "observer: a corrupt replica is checked around its damage");
     return readable;
 }

@@ -31,6 +31,11 @@ CorruptionWatch::CorruptionWatch(RunState& state)
 void CorruptionWatch::on_corrupted(BrokerNode& broker, const std::string& path) {
     MORTAR_SOMETIMES(path.ends_with(".seg") && has_corrupt_batch(broker.node().disk(), path),
                      "nemesis: a stored batch is corrupted");
+    if (path.ends_with(".seg")) {
+        corruptions_.salvaged(broker.index())
+            ->exclude_misdirected(path,
+                                  broker.node().disk().durable_read_part(path, 0, UINT32_MAX));
+    }
     std::vector<PartitionKey> logs;
     if (path.starts_with("journal/")) logs = broker.on_journal_rot();
     if (path.starts_with("metadata/")) logs = {METADATA_LOG};

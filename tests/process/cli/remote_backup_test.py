@@ -69,7 +69,6 @@ class Backups(BackupCase):
 
     def test_a_restore_beside_the_original_reads_its_objects_and_adopts_them(self):
         self.begin()
-        self.cli("backup", self.archive, "--without-objects", "--include-objects", code=2, says="excludes")
         self.cli("backup", self.archive, "--without-objects")
         inherited = objects_in(self.store)
         restored = self.restore(self.new_cluster("restored", self.store, 3), says="adopt-objects").start()
@@ -139,7 +138,7 @@ class Backups(BackupCase):
 
     def test_included_objects_repair_the_store(self):
         self.begin()
-        self.cli("backup", self.archive, "--include-objects")
+        self.cli("backup", self.archive)
         files = objects_in(self.store)
         files[0].unlink()
         flip_a_bit(files[1], 5000)

@@ -20,11 +20,6 @@ void add_backup_commands(cmdline::App& app, Invocation& invocation) {
     backup.add_flag("--without-objects", taking.omits_objects,
                     "leave the old messages in the object store; the archive loses them when the "
                     "cluster deletes their objects");
-    backup
-        .add_flag_function(
-            "--include-objects", [&taking](std::int64_t) { taking.omits_objects = false; },
-            "copy the old messages from the object store too, which is the default")
-        ->excludes("--without-objects");
     add_duration(backup, "--timeout", taking.timeout, seconds(1), ONE_HOUR,
                  "how long to wait through an outage");
     set_examples(

@@ -52,6 +52,7 @@ class DataFolder {
     const NodeIdentity& identity() const { return identity_; }
     // Brings the directory of an earlier release to STORAGE_FORMAT_MIN, before recovery. No file of a log is rewritten: each is read in
     // its own layout, and the log goes on in a new one. After a crash or an error, the next start repeats the steps.
+    // DAMAGED, with nothing changed: it is of format 1, its topics/ is empty, and the loss is not accepted.
     Result<void> migrate(Fiber& fiber, Env& env);
     // Durably, unless it has that format or a later one. After an error the file may say either format.
     Result<void> raise_format(Fiber& fiber, Disk& disk, std::uint16_t format);

@@ -39,7 +39,7 @@ void CursorAudit::on_cursor(const Position& position, std::uint64_t group, std::
         return;
     }
     const model::Progress cursor = to_model(*decoded);
-    // By sequence. A message is deferred again after each NACK with a delay, and if the wall clock falls behind its due time.
+    // By sequence. A message can be deferred more than once, also without a further failure.
     std::map<std::uint64_t, std::pair<Position, std::uint64_t>> last_due_times;
     for (const auto& [at, first, count] : recent) {
         if (at.leader_epoch != position.leader_epoch || at > position) continue;

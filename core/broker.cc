@@ -92,7 +92,6 @@ Result<void> Broker::start(Fiber& fiber) {
     parts_->folder = MORTAR_TRY(DataFolder::open(fiber, env_, options_.config, options_.is_dev));
     // Recovery repairs one part after the other: what would refuse the last must be found first.
     MORTAR_TRY(refuse_newer_formats(fiber, env_.disk));
-    MORTAR_TRY(parts_->folder->migrate(fiber, parts_->storage_env));
     MORTAR_TRY(recover(fiber));
     // The process id in the lock file is only for people.
     if (Result<void> noted = parts_->folder->sign(fiber); !noted.is(ErrorCode::NO_SPACE))

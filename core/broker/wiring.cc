@@ -12,7 +12,8 @@
 namespace mortar {
 
 Result<void> Broker::recover(Fiber& fiber) {
-    MORTAR_TRY(parts_->storage.open_metadata(fiber));
+    MORTAR_TRY(parts_->storage.open_metadata(
+        fiber, [this](Fiber& own) { return parts_->folder->migrate(own, parts_->storage_env); }));
     build_maintenance();
     build_office();
     build_replica();

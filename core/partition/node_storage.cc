@@ -81,12 +81,14 @@ NodeStorage::NodeStorage(Env& env, StorageOptions options)
     options_.log.is_replicated = is_cluster();
 }
 
-Result<void> NodeStorage::open_metadata(Fiber& fiber) {
+Result<void> NodeStorage::open_metadata(Fiber& fiber,
+                                        const std::function<Result<void>(Fiber&)>& migrate) {
     MORTAR_ASSERT(promises_ == nullptr);
     is_loss_accepted_ = env_.disk.open(fiber, ACCEPT_DATA_LOSS_FILE_NAME, OpenMode::READ).ok();
     if (is_cluster()) MORTAR_TRY(set_aside_corrupt_state(fiber, env_));
     promises_ = MORTAR_TRY(PromiseStore::open(fiber, env_.disk, options_.node_id,
                                               options_.member_count, options_.sole_member));
+    if (migrate) MORTAR_TRY(migrate(fiber));
     MORTAR_TRY(check_before_recovery(fiber));
     const auto mark_torn = [this](Fiber& own) {
         is_metadata_torn_ = true;

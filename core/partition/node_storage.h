@@ -9,6 +9,7 @@
 //           before the files are removed.
 #pragma once
 
+#include <functional>
 #include <memory>
 
 #include "core/env/env.h"
@@ -47,8 +48,10 @@ class NodeStorage {
     NodeStorage& operator=(const NodeStorage&) = delete;
 
     // Recovery has two steps, because the observer of the second is built from the parts of the first.
-    // The first includes the journal.
-    Result<void> open_metadata(Fiber& fiber);
+    // The first includes the journal. It calls migrate once replica/state has been found to fit the configuration, so that the
+    // earlier release can still start after such a refusal.
+    Result<void> open_metadata(Fiber& fiber,
+                               const std::function<Result<void>(Fiber&)>& migrate = nullptr);
     // Opens every log that the metadata creates, and looks for orphan logs.
     Result<void> open_partitions(Fiber& fiber, ReplicatedLogObserver& replication);
     // Keeps replica/progress current, until it is cancelled.

@@ -89,6 +89,16 @@ class Upgrade(ReleaseCase):
         self.cluster.start()
         self.expect_messages()
 
+    def test_a_start_with_wrong_peers_migrates_nothing(self) -> None:
+        self.prepare_release(RELEASE, 3)
+        node = self.cluster.nodes[0]
+        before = (node.data / "identity").read_text(), sorted(node.data.glob("journal/*"))
+        node.configure(peers=node.read_config()["peers"][:1])
+        node.start()
+        self.assertEqual(node.process.wait(timeout=60), 2)
+        self.assertIn("is of one of 3 nodes, but peers names 1", node.log.read_text())
+        self.assertEqual(((node.data / "identity").read_text(), sorted(node.data.glob("journal/*"))), before)
+
     def test_three_nodes(self):
         self.check(3, "three.tar.gz")
 

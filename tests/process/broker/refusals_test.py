@@ -209,6 +209,16 @@ class Refusals(RefusalCase):
         with self.ballast.open("wb") as file:
             os.posix_fallocate(file.fileno(), 0, size or shutil.disk_usage(self.ballast).free)
 
+    def test_a_read_only_file_system(self) -> None:
+        self.use_small_disk("300m")
+        disk, words = self.data.parent, ("Read-only file system", "mount the file system for writing")
+        subprocess.run(["mount", "-o", "remount,ro", disk], check=True)
+        self.expect_refused(self.configured(), EXIT_ENVIRONMENT, *words)
+        subprocess.run(["mount", "-o", "remount,rw", disk], check=True)
+        self.start().finish()
+        subprocess.run(["mount", "-o", "remount,ro", disk], check=True)
+        self.expect_refused(self.configured(), EXIT_ENVIRONMENT, *words)
+
     def test_a_disk_without_a_free_byte_at_start(self):
         self.use_small_disk("1m")
         self.data.mkdir()

@@ -3,6 +3,7 @@
 // Source: contract 1, 4.
 #include <malloc.h>
 #include <systemd/sd-daemon.h>
+#include <cerrno>
 #include <csignal>
 #include <cstdio>
 #include <filesystem>
@@ -16,6 +17,7 @@
 #include "core/node/founding_permit.h"
 #include "core/replica/promise.h"
 #include "io-real/disk_error.h"
+#include "io-real/os_error.h"
 #include "io-real/real_env.h"
 #include "io-real/tls/pem_file.h"
 #include "tools/console/scripts.h"
@@ -75,6 +77,9 @@ struct Arguments {
 constexpr std::string_view DAMAGE_ADVICE =
     "mortarmq-dump shows what is damaged; restore a single node from a backup, but start one node "
     "of a cluster with an empty data_dir, never from a backup";
+constexpr std::string_view READ_ONLY_ADVICE =
+    "mount the file system for writing; if it became read-only by itself, the kernel's log says "
+    "why";
 
 // ADDRESS_INVALID is an environment error: an interface or a name may appear late at boot.
 int exit_code_of(ErrorCode code) {
@@ -94,6 +99,8 @@ int fail(const Error& error) {
     std::string_view advice = mortar::error_info(error.code).client_does;
     if (error.code == ErrorCode::DAMAGED || error.code == ErrorCode::CHECKSUM_MISMATCH)
         advice = DAMAGE_ADVICE;
+    // It shares its code with a missing permission, but no right would help.
+    if (error.detail.contains(mortar::os_reason(EROFS))) advice = READ_ONLY_ADVICE;
     if (error.code == ErrorCode::INVALID_CONFIG) {
         mortar::cli::print_stderr("mortarmqd: {}\n", error.detail);
     } else {

@@ -300,6 +300,7 @@ def json_lines(mq: Cli) -> None:
 
 
 def wording(mq: Cli) -> None:
+    mq("backup --gone a.mmb", code=2, says="unknown option --gone (if an earlier release had it, see the upgrade steps in the change log)")
     mq.broker.start()
     mq("topics create orders -p 1")
     mq("topics create jobs -p 1")

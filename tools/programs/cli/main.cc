@@ -51,7 +51,11 @@ const cmdline::App* deepest_command(const cmdline::App& app) {
 // Of the words that belong to nothing the first, with what could stand there; CLI11 names what it misses instead.
 std::string explain_word(const cmdline::App& app, const std::string& word) {
     const cmdline::App* command = deepest_command(app);
-    if (word.starts_with("-")) return fmt::format("unknown option {}", word);
+    if (word.starts_with("-"))
+        return fmt::format(
+            "unknown option {} (if an earlier release had it, see the upgrade steps in the change "
+            "log)",
+            word);
     std::string known;
     for (const auto& sub : command->subcommands()) {
         known += (known.empty() ? "" : ", ") + sub->get_name();

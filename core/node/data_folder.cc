@@ -63,8 +63,7 @@ Result<void> check_volume_is_mounted(Fiber& fiber, Disk& disk) {
     const Result<std::vector<DirEntry>> entries = disk.list(fiber, "topics");
     if (entries.is(ErrorCode::NOT_FOUND)) return {};
     if (!entries.ok()) return entries.error();
-    const auto is_log = [](const DirEntry& entry) { return entry.name != "lost+found"; };
-    if (std::ranges::any_of(*entries, is_log)) return {};
+    if (!entries->empty()) return {};
     if (disk.open(fiber, ACCEPT_DATA_LOSS_FILE_NAME, OpenMode::READ).ok()) return {};
     return unaccepted_loss("topics/ is empty");
 }

@@ -81,10 +81,11 @@ class Upgrade(ReleaseCase):
         [node] = self.cluster.nodes
         topics, volume = node.data / "topics", self.cluster.root / "volume"
         topics.rename(volume)
-        topics.mkdir()
+        (topics / "lost+found").mkdir(parents=True)
         node.start()
         self.assertEqual(node.process.wait(timeout=60), 4)
         self.assertIn("Mount its volume", node.log.read_text())
+        (topics / "lost+found").rmdir()
         volume.rename(topics)
         self.cluster.start()
         self.expect_messages()

@@ -1,8 +1,11 @@
 #include "core/backup/restore.h"
 
+#include <algorithm>
+
 #include "core/backup/log_restorer.h"
 #include "core/backup/old_archives.h"
 #include "core/backup/topic_id_gap.h"
+#include "core/base/hash.h"
 #include "core/log/journal.h"
 #include "core/log/whole_file.h"
 #include "core/meta/metadata_format.h"
@@ -65,6 +68,18 @@ LeaderEpoch first_promised_epoch(const BackupManifest& manifest, std::uint64_t n
     }
     const std::uint64_t left = LEADER_EPOCH_MAX - manifest.leader_epoch.value;
     return manifest.leader_epoch.plus(left / 8 * root / ROOT_LIMIT);
+}
+
+// Nodes that list different members would count different majorities, so they must not get one cluster id. Addresses may differ.
+std::uint64_t digest_of_members(const Config& config) {
+    std::vector<NodeId> ids;
+    for (const PeerConfig& peer : config.peers)
+        ids.push_back(peer.node_id);
+    std::ranges::sort(ids);
+    ByteVector bytes;
+    for (const NodeId id : ids)
+        ByteWriter(bytes).id(id);
+    return load_be<std::uint64_t>(sha256(bytes).data());
 }
 
 class Restore {
@@ -132,6 +147,7 @@ class Restore {
         } else {
             manifest.backup_id -= skip_likely_topic_ids(fiber, manifest.catalog);
         }
+        manifest.backup_id += digest_of_members(config_);
         MORTAR_TRY(write_metadata(fiber, manifest.catalog));
         MORTAR_TRY(create_journal(fiber, env_));
         manifest.leader_epoch = restored_epoch(manifest);

@@ -236,6 +236,27 @@ class Backups(MemberCase):
         self.start_with_message(1)
         self.restore(self.back_up(), 5)
 
+    def test_a_node_that_was_restored_with_outdated_peers_is_refused(self) -> None:
+        self.start_with_message(1)
+        archive = self.back_up()
+        self.prepare(4)
+        removed, outdated, *corrected = self.cluster.nodes
+        peers = removed.read_config()["peers"]
+        for node, listed in zip((outdated, *corrected), (peers[:3], peers[1:], peers[:0:-1]), strict=True):
+            node.configure(peers=listed)
+            self.cli("restore", archive, "--config", node.config, says="".join(f"  node {each['node_id']} at {each['addr']}\n" for each in listed))
+            node.start()
+        wait_until(lambda: "restored with other nodes in peers" in outdated.log.read_text(), "the refusal")
+        self.cluster.addresses = ",".join(node.client for node in corrected)
+        self.assertEqual(self.stored(), ["a", "b"])
+        self.assertNotIn("peer_channel_up", outdated.log.read_text())
+        outdated.kill()
+        shutil.rmtree(outdated.data)
+        outdated.configure(peers=peers[1:])
+        self.cli("restore", archive, "--config", outdated.config)
+        outdated.start()
+        wait_until(lambda: outdated.status().get("status") == "healthy", "the corrected node")
+
     def test_a_configuration_with_join_is_refused(self):
         self.start_with_message(1)
         archive = self.back_up()

@@ -333,8 +333,13 @@ int restore_backup(const GlobalOptions& options, const Restore& arguments) {
             "again; a Spark job with maxOffsetsPerTrigger stalls there until it has run without "
             "that option\n");
     }
-    if (exit_code == EXIT_DONE && config->peers.size() > 1)
+    if (exit_code == EXIT_DONE && config->peers.size() > 1) {
+        print_stderr(
+            "the new cluster has the nodes in peers, which `cluster change` does not update:\n");
+        for (const PeerConfig& peer : config->peers)
+            print_stderr("  node {} at {}\n", peer.node_id.value, displayable(peer.addr));
         print_stderr("restore the same archive on the other nodes, then start them all\n");
+    }
     return exit_code;
 }
 

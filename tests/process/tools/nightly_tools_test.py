@@ -65,6 +65,20 @@ class MutantFormat(InDirectory):
         with self.assertRaisesRegex(Broken, "no file in seeds/ names it"):
             self.mutant("-reply();\n", "").check()
 
+    def test_refuses_a_second_line_of_catchers(self) -> None:
+        self.write("core/a.cc", SOURCE)
+        with self.assertRaisesRegex(Broken, "occurs twice"):
+            self.mutant("-reply();\n", "sweep 1..200\nCaught by: unit A.*").check()
+
+    def test_refuses_an_edit_of_a_precompiled_header(self) -> None:
+        self.write("core/broker.h", '#include "core/a.h"\n')
+        self.write("core/a.h", '#include "core/b.h"\n')
+        self.write("core/b.h", SOURCE)
+        self.write("core/c.h", "void other() { rest(); }\n")
+        self.mutant("-rest();\n").check()
+        with self.assertRaisesRegex(Broken, "core/b.h is precompiled"):
+            self.mutant("-reply();\n").check()
+
     def test_the_list_ends_quietly_at_a_closed_pipe(self):
         with subprocess.Popen([ROOT / "tools/mutants", "--list"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as listing:
             listing.stdout.close()

@@ -11,6 +11,7 @@ PRODUCT = ("core",)
 HARNESS = ("io-sim", "nemesis", "sim")
 CATCHER = re.compile(r"sweep \d+\.\.\d+( .*)?|replay seeds/\S+|crashpoints( .*)?|unit \S+")
 TOKEN = re.compile(r"""//[^\n]*|("(?:\\.|[^"\\\n])*"|\d[\w']*|'(?:\\.|[^'\\\n])+'|\w+|\S)""")
+PRECOMPILED = ("core/broker.h", "io-sim/world.h")
 ANCHOR_TOKENS_MIN = 8  # a shorter text that is unique today is soon written again elsewhere
 
 
@@ -48,6 +49,17 @@ class Sources:
 def read_sources(root: pathlib.Path, directories: tuple[str, ...]) -> Sources:
     paths = sorted(path for name in directories for path in (root / name).rglob("*") if path.suffix in (".cc", ".h"))
     return Sources({str(path.relative_to(root)): path.read_text() for path in paths})
+
+
+@functools.cache
+def precompiled_headers(root: pathlib.Path) -> set[str]:
+    """Those in PRECOMPILED, and all that they include."""
+    found, pending = set(), list(PRECOMPILED)
+    while pending:
+        if (path := pending.pop()) not in found and (root / path).is_file():
+            found.add(path)
+            pending += re.findall(r'^#include "(.+)"', (root / path).read_text(), re.MULTILINE)
+    return found
 
 
 def directories_of(name: str) -> tuple[str, ...]:
@@ -120,7 +132,9 @@ class Mutant:
     def __init__(self, path: pathlib.Path) -> None:
         self.name, self.root = path.stem, path.parents[2]
         head, _, self.change = path.read_text().partition("\n\n")
-        fields = dict(re.findall(r"^(Plants|Caught by): (.+)$", head, re.MULTILINE))
+        lines = re.findall(r"^(Plants|Caught by): (.+)$", head, re.MULTILINE)
+        fields = dict(lines)
+        self.repeats_a_field = len(fields) < len(lines)
         self.plants = fields.get("Plants", "")
         named = [catcher for catcher in re.split("; *", fields.get("Caught by", "").strip()) if catcher]
         self.catchers = list(dict.fromkeys(replays_by_mutant(self.root).get(self.name, []) + named))
@@ -128,6 +142,8 @@ class Mutant:
     def check(self) -> None:
         if not self.plants:
             raise Broken("no line 'Plants: '")
+        if self.repeats_a_field:
+            raise Broken("a line of the header occurs twice; separate catchers with '; '")
         for catcher in self.catchers:
             if not CATCHER.fullmatch(catcher):
                 raise Broken(f"'Caught by: {catcher}' names no catcher; see tools/mutants --help")
@@ -137,6 +153,9 @@ class Mutant:
             raise Broken("no line 'Caught by: ', and no file in seeds/ names it")
         if not self.replacements:
             raise Broken("it changes nothing")
+        for edit in self.replacements:
+            if edit.path in precompiled_headers(self.root):
+                raise Broken(f"{edit.path} is precompiled, so every test would be compiled again; plant the bug in its callers")
 
     @functools.cached_property
     def replacements(self) -> list[Replacement]:

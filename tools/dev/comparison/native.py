@@ -78,8 +78,7 @@ def publish_lines(target: Target) -> Turns:
 def benchmark(target: Target) -> Turns:
     """A subcommand of mortarmq-bench that starts its own nodes."""
     shape, programs = target.shape, target.mortarmq.local.programs
-    # The code that mqtt-codec measures is in the benchmark itself.
-    command = ([programs / "mortarmq-bench", shape.name] if shape.name == "mqtt-codec"
+    command = ([programs / "mortarmq-bench", shape.name] if shape.measures_bench
                else [target.bench, shape.name, "--broker", programs / "mortarmqd", "--folder", target.cluster.directory])
 
     def turn() -> Figures:

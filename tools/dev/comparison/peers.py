@@ -65,7 +65,7 @@ PEERS = {peer.name: peer for peer in (
     Peer("tls", "this tree with TLS for clients and peers; it runs only the shapes of the command line", has_tls=True),
     Peer("drain", "this tree while four groups drain a backlog", background=operations.drain_commands),
     Peer("backup", "this tree while a backlog is backed up", background=lambda: [["backup", "-"]]),
-    Peer("release", f"release {RELEASE} ({RELEASE_COMMIT}), which is built once from the git history into build-baseline/"),
+    Peer("release", f"release {RELEASE} ({RELEASE_COMMIT}), which is built once from the git history into build/released/"),
     Peer("nats", f"NATS JetStream {install.NATS_VERSION} with one stream, whatever the partitions; it does not sync", "nats"),
     Peer("kafka", f"Apache Kafka {install.KAFKA_VERSION} with acks=all and min.insync.replicas=2; it does not sync", "kafka"),
     Peer("kafka-sync", f"Apache Kafka {install.KAFKA_VERSION} with a sync for each batch", "kafka", syncs=True),

@@ -41,6 +41,11 @@ class Shape:
     def uses_kafka_client(self) -> bool:
         return self.loads.get("kafka") is self.loads["mortarmq"]
 
+    @property
+    def measures_bench(self) -> bool:
+        """The measured code is in mortarmq-bench itself, so each build runs its own."""
+        return self.name == "mqtt-codec"
+
     def read_by(self, reader: str) -> Shape:
         return Shape(f"{self.name}/{reader}", f"one {reader} consumer reads a backlog of {self.name}", for_kafka(READERS[reader]),
                      size=self.size, codec=self.codec, has_tls=self.has_tls)

@@ -26,7 +26,8 @@ class DirectoryParts {
         cluster_.wait(seconds(1));
         MORTAR_TRY(site_.publish(PARTS_TOPIC));
         MORTAR_TRY(bring_back_removed_records());
-        MORTAR_TRY(make_mistake(draw_part_of_topics(), 2 + cluster_.rng().below(2)));
+        const std::size_t node_count = 2 + cluster_.rng().below(2);
+        MORTAR_TRY(make_mistake(draw_part_of_topics(), node_count));
         const std::string parts[] = {"journal", "metadata", "replica", draw_part_of_topics()};
         const std::string& part = parts[cluster_.rng().below(std::size(parts))];
         return make_mistake(part, 1 + cluster_.rng().below(3));

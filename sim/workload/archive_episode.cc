@@ -63,8 +63,10 @@ class ArchiveEpisode final : public Episode {
 
     Result<void> step(Fiber& fiber) {
         if (state_.params["tiering"] == 2) MORTAR_TRY(move_another_topic(fiber));
-        if (lacks_space_ && rng_.one_in(20))
-            set_short_of_space(*state_.brokers[rng_.below(state_.brokers.size())], rng_.one_in(2));
+        if (lacks_space_ && rng_.one_in(20)) {
+            const bool is_short = rng_.one_in(2);
+            set_short_of_space(*state_.brokers[rng_.below(state_.brokers.size())], is_short);
+        }
         if (state_.has_faults() && rng_.one_in(15)) cut_off_a_follower();
         if (has_object_to_purge()) return purge_and_refill(fiber);
         if (rng_.one_in(40)) return configure(fiber, Archive::TOPIC, draw_settings());

@@ -350,7 +350,8 @@ class EveryFollowerEpisode final : public Episode {
                                    end,
                                    end,
                                    rng_.one_in(2) ? end + 1'000 : end - 3};
-        return landmarks.at(rng_.below(landmarks.size())) + rng_.between(-2, 1);
+        const auto landmark = landmarks.at(rng_.below(landmarks.size()));
+        return landmark + rng_.between(-2, 1);
     }
 
     std::uint16_t draw_partition() {

@@ -154,8 +154,18 @@ std::vector<BrokerNode*> DrillCluster::others_of(const BrokerNode& broker) const
 }
 
 BrokerNode& DrillCluster::draw_other(const BrokerNode& broker) {
-    const std::vector<BrokerNode*> others = others_of(broker);
-    return *others.at(rng_.below(others.size()));
+    return *draw_others(broker).at(0);
+}
+
+std::vector<BrokerNode*> DrillCluster::draw_others(const BrokerNode& broker) {
+    std::vector<BrokerNode*> others = others_of(broker);
+    std::ranges::rotate(others,
+                        others.begin() + static_cast<std::ptrdiff_t>(rng_.below(others.size())));
+    return others;
+}
+
+std::size_t DrillCluster::minority_count() const {
+    return (present_brokers(brokers_).size() - 1) / 2;
 }
 
 BrokerNode& DrillCluster::third(const BrokerNode& one, const BrokerNode& other) const {

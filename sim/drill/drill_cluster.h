@@ -1,4 +1,4 @@
-// DrillCluster: three simulated brokers as an operator handles them. Each call runs the world until it is done, so a drill reads
+// DrillCluster: simulated brokers as an operator handles them. Each call runs the world until it is done, so a drill reads
 // as a list of steps.
 // Errors: an expectation that is not met in time. Its detail says what was expected.
 #pragma once
@@ -72,11 +72,15 @@ class DrillCluster {
     // Null while nobody holds a lease.
     BrokerNode* leader() const;
     Result<BrokerNode*> await_leader(Duration within);
-    // The next three functions leave this broker out from now on.
+    // The next four functions leave this broker out from now on.
     void write_off(const BrokerNode& broker) { lost_ = &broker; }
     std::vector<BrokerNode*> others_of(const BrokerNode& broker) const;
     BrokerNode& draw_other(const BrokerNode& broker);
+    // All of them, beginning with the one that draw_other would choose.
+    std::vector<BrokerNode*> draw_others(const BrokerNode& broker);
     BrokerNode& third(const BrokerNode& one, const BrokerNode& other) const;
+    // So many brokers may be down while the others serve.
+    std::size_t minority_count() const;
     // Every broker says so, and no follower lags. Returns the leader.
     Result<BrokerNode*> await_healthy();
 

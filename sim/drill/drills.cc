@@ -58,7 +58,7 @@ int checker_of(Drill drill) {
 Result<void> run_drill(Drill drill, const DrillScene& scene) {
     MORTAR_TRY(let_disk_trouble_pass(scene.cluster));
     MORTAR_TRY(let_planned_handover_pass(scene.cluster));
-    // A drill that takes one node away needs the other two whole.
+    // A drill that takes a minority away needs the other nodes whole.
     const bool is_whole = scene.damaged == nullptr;
     MORTAR_TRY(scene.cluster.await_healthy());
     if (drill == Drill::FULL_FOLLOWER && is_whole) return drill_full_follower(scene);

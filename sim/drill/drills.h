@@ -65,7 +65,7 @@ Result<void> drill_busy_nodes(const DrillScene& scene);
 Result<void> drill_full_follower(const DrillScene& scene);
 // A follower's disk hangs and its window is full. Metadata still reaches it.
 Result<void> drill_stalled_follower(const DrillScene& scene);
-// The only follower cannot sync, and reconnects. What it holds does not count as confirmed.
+// A follower that the majority needs cannot sync, and reconnects. What it holds does not count as confirmed.
 Result<void> drill_unsynced_follower(const DrillScene& scene);
 // A follower cannot open a new topic. Its other logs go on.
 Result<void> drill_missing_log(const DrillScene& scene);
@@ -73,7 +73,7 @@ Result<void> drill_missing_log(const DrillScene& scene);
 Result<void> drill_retention_holds(const DrillScene& scene);
 // A backup is restored in a world of its own, also with the slips that people make.
 Result<void> drill_restore(const DrillScene& scene);
-// A node of a new cluster loses a part of its data directory while the only other replica of a message is away.
+// A node of a new cluster loses a part of its data directory while the other replicas of a message are away.
 Result<void> drill_rebuild(const DrillScene& scene);
 // The same when the disk loses the last synced blocks of a segment or of the journal.
 Result<void> drill_lost_tail(const DrillScene& scene);

@@ -1,4 +1,7 @@
 // The drills in which leadership has to move.
+#include <algorithm>
+#include <span>
+
 #include "core/base/assert.h"
 #include "core/replica/timing.h"
 #include "sim/drill/drills.h"
@@ -25,8 +28,7 @@ Result<void> drill_lost_node(const DrillScene& scene) {
     if (scene.damaged != nullptr) lost = scene.damaged;
     MORTAR_SOMETIMES(true, "drill: a node is lost");
     // A corrupt replica uses the whole fault budget.
-    const bool bears_two =
-        present_brokers(cluster.brokers()).size() == 5 && scene.damaged == nullptr;
+    const bool bears_two = cluster.minority_count() >= 2 && scene.damaged == nullptr;
     BrokerNode* second = bears_two ? &cluster.draw_other(*lost) : nullptr;
     MORTAR_SOMETIMES(bears_two, "drill: two nodes are lost among five voters");
     cluster.kill(*lost);
@@ -66,51 +68,57 @@ Result<void> drill_deposed_leader(const DrillScene& scene) {
     MORTAR_TRY(cluster.create_topic("drill"));
     const PartitionKey log = MORTAR_TRY(cluster.publish("drill", 0)).back().log;
     BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
-    BrokerNode& one = cluster.draw_other(deposed);
-    BrokerNode& other = cluster.third(deposed, one);
+    std::vector<BrokerNode*> others = cluster.draw_others(deposed);
     MORTAR_SOMETIMES(true, "drill: a deposed leader truncates and crashes");
     // A leader that has lost its connections would refuse the PUB.
-    one.node().pause(LEASE);
-    other.node().pause(LEASE);
+    for (BrokerNode* other : others)
+        other->node().pause(LEASE);
     MORTAR_TRY(cluster.expect(!cluster.publish_first_of(UNREPLICATED_PRODUCER, log, LEASE / 4).ok(),
                               "a leader acknowledges nothing alone"));
     cluster.kill(deposed);
-    cluster.restart(one);
-    cluster.restart(other);
+    for (BrokerNode* other : others)
+        cluster.restart(*other);
     MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
     // A small journal would be cleaned before the crash.
     deposed.configure = [](BrokerOptions& options) { options.journal = {}; };
     cluster.start(deposed);
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
-    BrokerNode& behind = &leader == &one ? other : one;
-    cluster.kill(behind);
+    std::ranges::stable_partition(others,
+                                  [&leader](BrokerNode* other) { return other != &leader; });
+    // One minority misses the next record, and another one is then away with it.
+    const auto behind = std::span(others).first(cluster.minority_count());
+    const auto away = std::span(others).last(&leader == &deposed ? 0 : cluster.minority_count());
+    for (BrokerNode* broker : behind)
+        cluster.kill(*broker);
     const DrillCluster::Stored stored = MORTAR_TRY(cluster.publish("drill", 0)).back();
     deposed.configure = nullptr;
     cluster.restart(deposed);
-    if (&leader != &deposed) cluster.kill(leader);
-    cluster.start(behind);
+    for (BrokerNode* broker : away)
+        cluster.kill(*broker);
+    for (BrokerNode* broker : behind)
+        cluster.start(*broker);
     BrokerNode& next = *MORTAR_TRY(cluster.await_leader(FAILOVER_WITHIN));
     // On disk, the next record shows which one the leader believes to precede it.
     const DrillCluster::Stored later = MORTAR_TRY(cluster.publish("drill", 0)).back();
     MORTAR_TRY(cluster.expect(has_synced(next, stored) && has_synced(next, later),
                               "truncated records do not come back"));
-    if (&leader != &deposed) cluster.start(leader);
+    for (BrokerNode* broker : away)
+        cluster.start(*broker);
     return cluster.delete_topic("drill");
 }
 
 Result<void> drill_deposed_mutation(const DrillScene& scene) {
     DrillCluster& cluster = scene.cluster;
     BrokerNode& deposed = *MORTAR_TRY(cluster.await_healthy());
-    BrokerNode& one = cluster.draw_other(deposed);
-    BrokerNode& other = cluster.third(deposed, one);
+    std::vector<BrokerNode*> others = cluster.draw_others(deposed);
     MORTAR_SOMETIMES(true, "drill: a deposed leader holds an uncommitted mutation");
-    one.node().pause(LEASE);
-    other.node().pause(LEASE);
+    for (BrokerNode* other : others)
+        other->node().pause(LEASE);
     MORTAR_TRY(cluster.expect(!cluster.create_topic("drill.lost", 1, LEASE / 4).ok(),
                               "a leader creates no topic alone"));
     const std::vector<PathFaultId> cuts = cluster.isolate(deposed);
-    cluster.restart(one);
-    cluster.restart(other);
+    for (BrokerNode* other : others)
+        cluster.restart(*other);
     MORTAR_TRY(cluster.await("another node leads", FAILOVER_WITHIN, [&] {
         return cluster.leader() != nullptr && cluster.leader() != &deposed;
     }));

@@ -22,15 +22,29 @@ std::string directory_of(TopicId topic_id) {
     return partition_folder(topic_id.value, 0);
 }
 
-// Only a follower that still confirms the ledger lets consumers go on while the other one is down.
-Result<void> settle_with_two(DrillCluster& cluster, BrokerNode& leader, const BrokerNode& full) {
-    BrokerNode& other = cluster.third(leader, full);
-    cluster.kill(other);
+// Without them, the leader needs this follower for its majority.
+std::vector<BrokerNode*> kill_minority(DrillCluster& cluster, const BrokerNode& leader,
+                                       BrokerNode& spared) {
+    std::vector<BrokerNode*> away = cluster.others_of(leader);
+    std::erase(away, &spared);
+    away.resize(cluster.minority_count());
+    for (BrokerNode* broker : away)
+        cluster.kill(*broker);
+    return away;
+}
+
+// Only a follower that still confirms the ledger lets consumers go on while a minority is down.
+Result<void> settle_with_bare_majority(DrillCluster& cluster, BrokerNode& leader,
+                                       BrokerNode& full) {
+    const std::vector<BrokerNode*> away = kill_minority(cluster, leader, full);
     MORTAR_TRY(cluster.settle_one("drill.new"));
-    cluster.start(other);
-    return cluster.await("the other follower is installed again", FREED_WITHIN, [&] {
-        return other.is_ready() &&
-               other.broker()->replica_status().quorum_state == QuorumState::HEALTHY;
+    for (BrokerNode* broker : away)
+        cluster.start(*broker);
+    return cluster.await("the other followers are installed again", FREED_WITHIN, [&] {
+        return std::ranges::all_of(away, [](BrokerNode* other) {
+            return other->is_ready() &&
+                   other->broker()->replica_status().quorum_state == QuorumState::HEALTHY;
+        });
     });
 }
 
@@ -77,7 +91,7 @@ Result<void> drill_full_follower(const DrillScene& scene) {
 
     MORTAR_TRY(cluster.create_topic("drill.new"));
     const auto backlog = MORTAR_TRY(cluster.publish("drill.new", scene.window_of_records()));
-    if (rng.one_in(2)) MORTAR_TRY(settle_with_two(cluster, leader, full));
+    if (rng.one_in(2)) MORTAR_TRY(settle_with_bare_majority(cluster, leader, full));
     if (rng.one_in(2)) cluster.restart(leader);
     if (rng.one_in(2)) cluster.restart(full);
     MORTAR_TRY(free_disk(cluster, full, large, remedy));
@@ -127,9 +141,8 @@ Result<void> drill_unsynced_follower(const DrillScene& scene) {
     const PartitionKey log = MORTAR_TRY(cluster.publish("drill", 0)).back().log;
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     BrokerNode& slow = cluster.draw_other(leader);
-    BrokerNode& away = cluster.third(leader, slow);
     MORTAR_SOMETIMES(true, "drill: the only follower reconnects with unsynced records");
-    cluster.kill(away);
+    const std::vector<BrokerNode*> away = kill_minority(cluster, leader, slow);
     FileFault& slow_files = slow.node().disk().faults().slow_files;
     slow_files = {.prefix = "journal",
                   .stalled_until = cluster.world().now() + DRILL_STALL,
@@ -140,7 +153,8 @@ Result<void> drill_unsynced_follower(const DrillScene& scene) {
         cluster.reset_connections(slow);
     }
     slow_files = {};
-    cluster.start(away);
+    for (BrokerNode* broker : away)
+        cluster.start(*broker);
     MORTAR_TRY(cluster.publish_first_of(UNSYNCED_PRODUCER, log, DRILL_STALL * 4));
     MORTAR_TRY(cluster.await_healthy());
     return cluster.delete_topic("drill");

@@ -1,4 +1,6 @@
 // The drills in which a node loses a part of its data at the worst moment: through an operator's slip, or through its disk.
+#include <span>
+
 #include "core/base/assert.h"
 #include "nemesis/log_files.h"
 #include "sim/base/phases.h"
@@ -70,26 +72,33 @@ void rejoin_without_syncing(DrillCluster& cluster, BrokerNode& broker) {
 
 using Loss = std::function<Result<void>(BrokerNode&, PartitionKey)>;
 
-// One of the two nodes that hold a message suffers the loss, while the other is away.
+// A bare majority holds a message. One of its nodes suffers the loss, while the others are away.
 Result<void> survive(Site& site, Duration delay, const Loss& lose) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
-    BrokerNode& behind = cluster.draw_other(leader);
-    BrokerNode& rebuilt = cluster.third(leader, behind);
-    cluster.kill(behind);
+    std::vector<BrokerNode*> nodes = cluster.draw_others(leader);
+    nodes.push_back(&leader);
+    const auto behind = std::span(nodes).first(cluster.minority_count());
+    const auto away = std::span(nodes).last(cluster.minority_count());
+    BrokerNode& rebuilt = *nodes.at(behind.size());
+    for (BrokerNode* broker : behind)
+        cluster.kill(*broker);
     const DrillCluster::Stored last = MORTAR_TRY(site.publish(REBUILT_TOPIC));
     cluster.wait(delay);
 
     MORTAR_TRY(lose(rebuilt, last.log));
-    cluster.kill(leader);
+    for (BrokerNode* broker : away)
+        cluster.kill(*broker);
     cluster.start(rebuilt);
-    cluster.start(behind);
+    for (BrokerNode* broker : behind)
+        cluster.start(*broker);
     cluster.wait(WATCHED_FOR);
     MORTAR_TRY(
         cluster.expect(cluster.leader() == nullptr || site.holds_acknowledged(*cluster.leader()),
                        "no node leads without an acknowledged message"));
 
-    cluster.start(leader);
+    for (BrokerNode* broker : away)
+        cluster.start(*broker);
     if (site.take_exit(rebuilt)) {
         MORTAR_SOMETIMES(true, "drill: a broker refuses a directory that lacks a part");
         cluster.kill(rebuilt);

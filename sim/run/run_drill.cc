@@ -69,13 +69,12 @@ Params with_fixed_members(const Params& of_run, std::uint64_t node_count) {
     return {0, pins};
 }
 
-// Most drills are written for the three founders. Any cluster of three voters or more can have the others.
+// A drill needs a minority to take away. Three of them also need the founders: as the preferred node, or as the nodes of a restore.
 Drill drill_for(Drill drawn, const RunState& state) {
-    if (drawn == Drill::NONE || state.brokers.size() == 3) return drawn;
-    if (state.view.present_voters().count() < 3) return Drill::NONE;
-    const bool fits_any_size = drawn == Drill::STALLED_FOLLOWER || drawn == Drill::MISSING_LOG ||
-                               drawn == Drill::BAD_LEADER_DISK || drawn == Drill::RETENTION_HOLDS;
-    return fits_any_size ? drawn : Drill::LOST_NODE;
+    if (drawn == Drill::NONE || state.view.present_voters().count() < 3) return Drill::NONE;
+    const bool needs_founders =
+        drawn == Drill::LAGGING_PREFERRED || drawn == Drill::BUSY_NODES || drawn == Drill::RESTORE;
+    return needs_founders && state.changes_members() ? Drill::LOST_NODE : drawn;
 }
 
 // The code of an unmet expectation is always TIMED_OUT, which would mislead.
@@ -119,7 +118,8 @@ bool run_drill(RunState& state, FaultRunner& faults, const DamageBudget& budget,
     const Result<void> done = [&]() -> Result<void> {
         if (drill == Drill::NONE) return {};
         MORTAR_TRY(cluster.await_healthy());
-        MORTAR_TRY(run_drill(drill, {cluster, state.params, state.stacks, budget.damaged()}));
+        const Params params = with_fixed_members(state.params, state.params["nodes"]);
+        MORTAR_TRY(run_drill(drill, {cluster, params, state.stacks, budget.damaged()}));
         MORTAR_TRY(cluster.await_healthy());
         return {};
     }();

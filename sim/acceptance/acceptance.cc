@@ -53,29 +53,35 @@ Params params_for(Result<void> (*test)(Site&), const Params& of_run) {
         pins["kafka_join_delay_ms"] = 0;
     }
     if (test == accept_corrupt_offsets || test == accept_state_memory) pins["nodes"] = 1;
-    if (test == accept_object_storage || test == accept_shared_store) pins["kafka"] = 1;
+    if (test == accept_object_storage || test == accept_shared_store || test == accept_overload)
+        pins["kafka"] = 1;
+    // Short enough that a client sends no PING, which would end its PULL.
+    if (test == accept_lasting_faults) pins["poll_max_wait_ms"] = 1'000;
     return {0, pins};
 }
 
-}  // namespace
-
-Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
-                                        const std::function<Result<void>(Site&)>& test) {
-    const Params params = quiet_params(scene.params);
+Result<std::uint64_t> run_on_site(const DrillScene& scene, const Params& params,
+                                  const std::function<Result<void>(Site&)>& test) {
     const auto site =
         std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
     MORTAR_TRY(site->finish(test(*site)));
     return site->cluster().check_count();
 }
 
+}  // namespace
+
+Result<std::uint64_t> run_on_quiet_site(const DrillScene& scene,
+                                        const std::function<Result<void>(Site&)>& test) {
+    return run_on_site(scene, quiet_params(scene.params), test);
+}
+
 Result<std::uint64_t> run_acceptance_test(std::uint64_t number, const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "run: an acceptance test follows");
-    const Params params = params_for(ACCEPTANCE_TESTS.at(number - 1), scene.params);
-    return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr},
-                             [number](Site& site) -> Result<void> {
-                                 MORTAR_TRY(site.restart_all());
-                                 return ACCEPTANCE_TESTS.at(number - 1)(site);
-                             });
+    const Params params = params_for(ACCEPTANCE_TESTS.at(number - 1), quiet_params(scene.params));
+    return run_on_site(scene, params, [number](Site& site) -> Result<void> {
+        MORTAR_TRY(site.restart_all());
+        return ACCEPTANCE_TESTS.at(number - 1)(site);
+    });
 }
 
 }  // namespace mortar::sim

@@ -122,7 +122,7 @@ Result<void> expect_all_or_nothing(Site& site, BrokerNode& broker, ByteSpan arch
     std::uint64_t operation_count = 0;
     bool is_finished = false;
     bool changes_afterwards = false;
-    disk.set_operation_hook([&](OperationPoint point, const DiskOperation& operation) {
+    site.observe_disk(broker, [&](OperationPoint point, const DiskOperation& operation) {
         if (point != OperationPoint::AFTER) return;
         if (is_finished) {
             changes_afterwards |= operation.op != DiskOp::SYNC_FOLDER || !operation.path.empty();
@@ -133,7 +133,7 @@ Result<void> expect_all_or_nothing(Site& site, BrokerNode& broker, ByteSpan arch
         if (!is_finished && cluster.rng().one_in(++operation_count)) interrupted = disk.image();
     });
     const Result<void> restored = site.restore(broker, archive);
-    disk.set_operation_hook(nullptr);
+    site.observe_disk(broker, nullptr);
     MORTAR_TRY(restored);
     MORTAR_TRY(cluster.expect(is_finished && !changes_afterwards,
                               "the identity file is the last step of a restore"));

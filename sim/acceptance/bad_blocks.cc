@@ -21,7 +21,10 @@ std::shared_ptr<bool> break_block(SimDisk& disk, const std::string& path, std::u
     return is_bad;
 }
 
-void break_volume(BrokerNode& broker, std::string_view ending = {}) {
+void break_volume(Site& site, BrokerNode& broker, std::string_view ending = {}) {
+    for (const std::string& path : broker.node().disk().durable_files("topics")) {
+        if (path.ends_with(ending)) site.note_bad_block(broker, path);
+    }
     broker.node().disk().faults().fails = [ending](const DiskOperation& operation) {
         return operation.op == DiskOp::READ && operation.path.starts_with("topics/") &&
                operation.path.ends_with(ending);
@@ -45,6 +48,7 @@ Result<void> repair_bad_block(Site& site, const std::string& directory, bool is_
     // The header, or one of the first records.
     const std::shared_ptr<bool> is_bad =
         break_block(disk, path, cluster.rng().below(2) * PAGE_BYTES);
+    site.note_bad_block(broker, path);
     if (is_at_start) cluster.start(broker);
     MORTAR_TRY(cluster.await("a segment with an unreadable block is replaced", CATCH_UP_WITHIN,
                              [&is_bad] { return !*is_bad; }));
@@ -57,7 +61,7 @@ Result<void> outlast_errors_on_all_nodes(Site& site) {
     const bool is_at_start = cluster.rng().one_in(2);
     const std::string_view ending = cluster.rng().one_in(3) ? "" : ".seg";
     for (const auto& broker : cluster.brokers()) {
-        break_volume(*broker, ending);
+        break_volume(site, *broker, ending);
         if (is_at_start) cluster.restart(*broker);
     }
     cluster.wait(BAD_BLOCK_SCRUB_PAUSE * 2);
@@ -73,7 +77,7 @@ Result<void> outlast_errors_on_all_nodes(Site& site) {
 Result<void> leave_unreadable_volume(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
-    break_volume(leader);
+    break_volume(site, leader);
     MORTAR_TRY(cluster.await("a leader that cannot read hands over", CATCH_UP_WITHIN, [&] {
         return cluster.leader() != nullptr && cluster.leader() != &leader;
     }));

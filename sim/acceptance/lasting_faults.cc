@@ -189,9 +189,6 @@ Result<void> hand_over_after_a_failing_creation(DrillCluster& cluster) {
 // It has no partition until it confirms, so its PULL waits for as long as the broker allows.
 Result<void> leave_an_assignment_unconfirmed(Site& site) {
     DrillCluster& cluster = site.cluster();
-    // Short enough that the client sends no PING, which would end the PULL.
-    for (const auto& broker : cluster.brokers())
-        broker->configure = [](BrokerOptions& options) { options.config.poll_max_wait_ms = 1'000; };
     MORTAR_TRY(site.restart_all());
     MORTAR_TRY(cluster.await("the preferred node leads", PREFERRED_LEADER_WAIT * 2,
                              [&] { return cluster.leader() == cluster.brokers().front().get(); }));

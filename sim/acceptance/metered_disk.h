@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "io-sim/node.h"
+#include "sim/drill/site.h"
 
 namespace mortar::sim {
 
@@ -20,10 +20,10 @@ class MeteredDisk {
         std::uint64_t start_file_bytes = 0;
     };
 
-    // The node outlives it.
-    MeteredDisk(SimNode& node, const DiskSpeed& speed, std::string directory,
+    // The site outlives it.
+    MeteredDisk(Site& site, BrokerNode& broker, const DiskSpeed& speed, std::string directory,
                 std::uint64_t small_bytes);
-    ~MeteredDisk() { node_.disk().set_operation_hook(nullptr); }
+    ~MeteredDisk() { site_.observe_disk(broker_, nullptr); }
     MeteredDisk(const MeteredDisk&) = delete;
     MeteredDisk& operator=(const MeteredDisk&) = delete;
 
@@ -33,7 +33,8 @@ class MeteredDisk {
     void before(const DiskOperation& operation);
     void count(std::string_view path, std::uint64_t bytes);
 
-    SimNode& node_;
+    Site& site_;
+    BrokerNode& broker_;
     DiskSpeed speed_;
     std::string directory_;
     std::uint64_t small_bytes_;

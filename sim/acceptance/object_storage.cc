@@ -18,6 +18,7 @@ class ObjectStorageTest {
     explicit ObjectStorageTest(Site& site)
         : site_(site), cluster_(site.cluster()), rng_(cluster_.rng()) {
         bucket_->observer = [this](const StoreEvent& event) {
+            checkers_(event);
             if (event.op != StoreEvent::Op::GET || event.stage != StoreEvent::Stage::SENT ||
                 !is_data_object(event.name))
                 return;
@@ -27,7 +28,7 @@ class ObjectStorageTest {
                 ++get_count_;
         };
     }
-    ~ObjectStorageTest() { bucket_->observer = nullptr; }
+    ~ObjectStorageTest() { bucket_->observer = checkers_; }
     ObjectStorageTest(const ObjectStorageTest&) = delete;
     ObjectStorageTest& operator=(const ObjectStorageTest&) = delete;
 
@@ -35,7 +36,7 @@ class ObjectStorageTest {
         std::vector cases = {&ObjectStorageTest::keep_local_bytes, &ObjectStorageTest::lose_object,
                              &ObjectStorageTest::outlast_outage, &ObjectStorageTest::search_by_time,
                              &ObjectStorageTest::keep_local_age};
-        MORTAR_TRY(restart_with_store(site_, bucket_));
+        MORTAR_TRY(site_.restart_all());
         for (int i = 0; i < 3; ++i) {
             const auto next = cases.begin() + static_cast<std::ptrdiff_t>(rng_.below(cases.size()));
             TieredTopic topic(cluster_, fmt::format("tiered{}", i));
@@ -312,7 +313,8 @@ class ObjectStorageTest {
     Site& site_;
     DrillCluster& cluster_;
     Rng& rng_;
-    std::shared_ptr<SimBucket> bucket_ = std::make_shared<SimBucket>();
+    std::shared_ptr<SimBucket> bucket_ = site_.add_store();
+    std::function<void(const StoreEvent&)> checkers_ = bucket_->observer;
     std::uint64_t get_count_ = 0;  // of records
 };
 

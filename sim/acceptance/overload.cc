@@ -6,6 +6,7 @@
 
 #include "core/produce/commit_waiters.h"
 #include "sim/acceptance/acceptance.h"
+#include "sim/checkers/kafka_checkers.h"
 #include "sim/workload/kafka_connection.h"
 #include "sim/workload/kafka_sender.h"
 #include "sim/workload/raw_connection.h"
@@ -215,16 +216,12 @@ Result<void> replace_topic_of_producer(DrillCluster& cluster) {
 
 Result<void> accept_overload(Site& site) {
     DrillCluster& cluster = site.cluster();
-    for (const auto& broker : cluster.brokers()) {
-        broker->configure = [address = kafka_address(broker->index(), cluster.brokers().size())](
-                                BrokerOptions& options) {
-            options.config.listen_kafka = fmt::format("0.0.0.0:{}", KAFKA_PORT);
-            options.config.advertise_kafka = address;
-            options.flow = {};
-        };
-    }
+    for (const auto& broker : cluster.brokers())
+        broker->configure = [](BrokerOptions& options) { options.flow = {}; };
     MORTAR_TRY(site.restart_all());
+    site.excuse(KAFKA_RECORDS_CHECKER, "a producer continues its sequence in a new topic");
     MORTAR_TRY(replace_topic_of_producer(cluster));
+    site.end_excuse(KAFKA_RECORDS_CHECKER);
     MORTAR_TRY(overload_links(cluster));
     return overload_disks(cluster);
 }

@@ -9,6 +9,7 @@
 #include "sim/acceptance/kafka_group_client.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/base/phases.h"
+#include "sim/checkers/kafka_checkers.h"
 
 namespace mortar::sim {
 namespace {
@@ -23,6 +24,7 @@ class PromotionTest {
           kafka_(cluster_) {}
 
     Result<void> run() {
+        site_.excuse(KAFKA_OFFSETS_CHECKER, "an import sets offsets without a Kafka commit");
         MORTAR_TRY(keep_the_offsets());
         MORTAR_TRY(compact_only_afterwards());
         MORTAR_TRY(remove_only_the_previewed_size());

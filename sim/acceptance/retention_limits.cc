@@ -7,6 +7,7 @@
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/base/phases.h"
+#include "sim/checkers/retention_checker.h"
 
 namespace mortar::sim {
 namespace {
@@ -134,6 +135,7 @@ Result<void> limit_with_stale_arrivals(Site& site, TestClient& client) {
     MORTAR_TRY(expect_trimmed(cluster, log, 0, "the arrivals of another cluster age no message"));
     MORTAR_TRY(plant_arrivals(site, own, log, {last, term.next()}));
     MORTAR_TRY(expect_trimmed(cluster, log, 0, "the arrival of another record ages no message"));
+    site.excuse(RETENTION_CHECKER, "the script forges the age of a message");
     MORTAR_TRY(plant_arrivals(site, own, log, {last, term}));
     return expect_trimmed(cluster, log, 1, "a saved arrival counts");
 }

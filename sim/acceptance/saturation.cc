@@ -74,7 +74,8 @@ SaturationPlan draw_saturation(Bottleneck bottleneck, Rng& rng) {
 class Saturation {
   public:
     Saturation(Site& site, Bottleneck bottleneck)
-        : cluster_(site.cluster()),
+        : site_(site),
+          cluster_(site.cluster()),
           plan_(draw_saturation(bottleneck, cluster_.rng())),
           client_(cluster_) {}
 
@@ -136,7 +137,7 @@ class Saturation {
         const DrillCluster::Brokers& brokers = cluster_.brokers();
         for (std::size_t i = 0; i < brokers.size(); ++i) {
             cluster_.break_link(*brokers[i], *brokers[(i + 1) % brokers.size()], plan_.link);
-            disks_.emplace_back(brokers[i]->node(), plan_.disk, directory_of(log_) + "/",
+            disks_.emplace_back(site_, *brokers[i], plan_.disk, directory_of(log_) + "/",
                                 SMALL_BYTES);
         }
     }
@@ -235,6 +236,7 @@ class Saturation {
         return {};
     }
 
+    Site& site_;
     DrillCluster& cluster_;
     SaturationPlan plan_;
     TestClient client_;

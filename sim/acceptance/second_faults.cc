@@ -179,7 +179,7 @@ Result<void> return_from_old_image(Site& site, const std::string& topic) {
     cluster.wait(seconds(8));
     for (const auto& broker : cluster.brokers())
         cluster.kill(*broker);
-    outdated.node().disk().restore(std::move(image));
+    site.roll_back(outdated, std::move(image));
     cluster.start(outdated);
     if (cluster.rng().one_in(2)) cluster.wait(seconds(15));
     for (const auto& broker : cluster.brokers()) {

@@ -4,9 +4,12 @@
 
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/tiered_topic.h"
+#include "sim/checkers/tier_checkers.h"
 
 namespace mortar::sim {
 namespace {
+
+constexpr int SAFE_DELETION_CHECKER = 153;
 
 class SharedStoreTest {
   public:
@@ -20,7 +23,7 @@ class SharedStoreTest {
 
   private:
     Result<void> share() {
-        MORTAR_TRY(restart_with_store(first_site_, bucket_));
+        MORTAR_TRY(first_site_.restart_all());
         MORTAR_TRY(original_.create({{"local.retention.ms", "0"}}));
         MORTAR_TRY(original_.publish(60));
         MORTAR_TRY(original_.await_all_cold());
@@ -29,7 +32,8 @@ class SharedStoreTest {
         copy_.continue_from(original_);
         const bool is_clone = first_.rng().one_in(2);
         MORTAR_TRY(is_clone ? clone() : restore());
-        MORTAR_TRY(restart_with_store(second_site_, bucket_));
+        connect_to_store(second_.brokers(), bucket_, milliseconds(20));
+        MORTAR_TRY(second_site_.restart_all());
         MORTAR_TRY(copy_.read(Sequence(1), copy_.last()));
         // Each has objects that the other's index lacks, with the same sequences.
         MORTAR_TRY(copy_.publish(30));
@@ -54,16 +58,15 @@ class SharedStoreTest {
             MORTAR_TRY(first_.expect(bucket_->find(entry.name) != nullptr,
                                      "no cluster deletes another's object " + entry.name));
         MORTAR_TRY(kept.read(Sequence(1), kept.last()));
+        if (!gives_up_original)
+            first_site_.excuse(SAFE_DELETION_CHECKER,
+                               "the copy adopts the objects of the original");
         return gives_up_original ? adopt(first_, second_) : adopt(second_, first_);
     }
 
     Result<void> clone() {
         MORTAR_SOMETIMES(true, "acceptance: a clone shares the object store");
-        for (const auto& broker : first_.brokers()) {
-            DiskState copy = broker->node().disk().image();
-            copy.lose_power({.kind = PowerImage::Kind::ALL});
-            second_.brokers().at(broker->index())->node().disk().restore(std::move(copy));
-        }
+        second_site_.clone_disks_of(first_site_);
         return {};
     }
 
@@ -104,7 +107,7 @@ class SharedStoreTest {
     Site second_site_;
     DrillCluster& first_;
     DrillCluster& second_;
-    std::shared_ptr<SimBucket> bucket_ = std::make_shared<SimBucket>();
+    std::shared_ptr<SimBucket> bucket_ = first_site_.add_store();
     TieredTopic original_{first_, "shared"};
     TieredTopic copy_{second_, "shared"};
 };

@@ -4,6 +4,7 @@
 #include "sim/acceptance/acceptance.h"
 #include "sim/acceptance/kafka_group_client.h"
 #include "sim/acceptance/test_client.h"
+#include "sim/checkers/kafka_checkers.h"
 
 namespace mortar::sim {
 namespace {
@@ -43,6 +44,7 @@ class StateMemoryTest {
         MORTAR_TRY(expect_within_limits());
 
         cluster_.wait(seconds(300));
+        site_.excuse(KAFKA_RECORDS_CHECKER, "an expired producer sends a batch again");
         const std::int64_t repeated = MORTAR_TRY(kafka_.produce("calm", batch_of(1, 0)));
         return cluster_.expect(Got(repeated) == 1, "an idle producer expires");
     }

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include "sim/checkers/tier_checkers.h"
 #include "sim/drill/inventory.h"
 
 namespace mortar::sim {
@@ -13,11 +12,6 @@ std::uint64_t digest_of_value(std::string_view value) {
 }
 
 }  // namespace
-
-Result<void> restart_with_store(Site& site, const std::shared_ptr<SimBucket>& bucket) {
-    connect_to_store(site.cluster().brokers(), bucket, milliseconds(20));
-    return site.restart_all();
-}
 
 void set_store_outage(DrillCluster& cluster, StoreOutage outage) {
     for (const auto& broker : cluster.brokers())

@@ -10,8 +10,6 @@
 
 namespace mortar::sim {
 
-// Connects the brokers to the bucket, and restarts them. It ends with a healthy cluster.
-Result<void> restart_with_store(Site& site, const std::shared_ptr<SimBucket>& bucket);
 void set_store_outage(DrillCluster& cluster, StoreOutage outage);
 // Of those that hold records.
 std::set<std::string> object_names(const SimBucket& bucket);

@@ -11,7 +11,6 @@
 #include "sim/availability/watched_cluster.h"
 #include "sim/base/fetch_plan.h"
 #include "sim/base/script_names.h"
-#include "sim/checkers/tier_checkers.h"
 #include "sim/drill/site.h"
 #include "sim/image/replica_marks.h"
 
@@ -383,13 +382,9 @@ Result<std::uint64_t> run_trial_on(Site& site, std::uint64_t number) {
 Result<std::uint64_t> run_availability_trial(std::uint64_t number, const DrillScene& scene) {
     MORTAR_SOMETIMES(true, "run: an availability trial follows");
     const Params params = trial_params(number, scene.params);
-    const auto site =
-        std::make_unique<Site>(DrillScene{scene.cluster, params, scene.stacks, nullptr});
-    if (params["tiering"] != 0)
-        connect_to_store(site->cluster().brokers(), std::make_shared<SimBucket>(),
-                         milliseconds(20));
-    for (const auto& broker : site->cluster().brokers())
-        plan_fetches(*broker, params);
+    const auto site = std::make_unique<Site>(
+        DrillScene{scene.cluster, params, scene.stacks, nullptr}, fetch_source(params));
+    if (params["tiering"] != 0) site->add_store();
     Result<std::uint64_t> checks = run_trial_on(*site, number);
     MORTAR_TRY(site->finish({}));
     return checks;

@@ -21,13 +21,14 @@ class RecordBoundaries final : public Checker {
             note(request.asked, {Kind::RETRY, result.sequence});
     }
     void on_high_watermark(PartitionKey log, Sequence last) override {
-        note(log, {Kind::COMMIT, last});
+        note(log, {Kind::HIGH_WATERMARK, last});
     }
     void on_log_trimmed(std::size_t, PartitionKey log, Sequence through) override {
         note(log, {Kind::START, through});
     }
     void on_trim_committed(const std::string&, PartitionKey log, Sequence through) override {
         note(log, {Kind::TRIM, through});
+        trims_.emplace(log, through);
     }
 
     void on_query_ok(const Query& query, ByteSpan) override {
@@ -72,8 +73,8 @@ class RecordBoundaries final : public Checker {
     }
 
   private:
-    // The first three are positions of brokers.
-    enum class Kind : std::uint8_t { COMMIT, START, END, TRIM, READ, SEEK, RETRY };
+    // The first four are positions of brokers.
+    enum class Kind : std::uint8_t { COMMIT, HIGH_WATERMARK, START, END, TRIM, READ, SEEK, RETRY };
     struct Position {
         Kind kind = Kind::COMMIT;
         Sequence after;
@@ -119,7 +120,11 @@ class RecordBoundaries final : public Checker {
         const bool is_inside = !message.ends_record();
         switch (position.kind) {
             case Kind::COMMIT:
-                return expect(!is_inside, "a commit position falls between records", log, message);
+                return expect(!is_inside, COMMITS_WHOLE, log, message);
+            case Kind::HIGH_WATERMARK:
+                // At read_committed, ListOffsets gives the last stable offset, which is never below the partition's start.
+                return expect(!is_inside || trims_.contains({log, position.after}), COMMITS_WHOLE,
+                              log, message);
             case Kind::START:
                 return expect(!is_inside, "a log starts with a whole record", log, message);
             case Kind::END:
@@ -153,10 +158,12 @@ class RecordBoundaries final : public Checker {
         });
     }
 
+    static constexpr const char* COMMITS_WHOLE = "a commit position falls between records";
     static constexpr const char* ENDS_WHOLE = "a log is synced and truncated in whole records";
 
     const WorldView& world_;
     std::map<PartitionKey, std::vector<Position>> positions_;
+    std::set<std::pair<PartitionKey, Sequence>> trims_;
 };
 
 }  // namespace

@@ -44,8 +44,13 @@ class ClaimsDurable : public Checker {
                   "a checkpoint or a saved producer window covers only synced records",
                   [&] { return lacks(broker, file, key, through); });
         };
-        judge_file("has a checkpoint that covers",
-                   checkpointed_through(world_.durable[broker], key));
+        const std::string checkpoint =
+            partition_folder(key.topic_id.value, key.partition.value) + "/checkpoint.mqc";
+        // One that a fault has corrupted claims nothing.
+        if (!world_.corruptions.has_file(broker, checkpoint) ||
+            !read_checked_file(world_.durable[broker], checkpoint).empty())
+            judge_file("has a checkpoint that covers",
+                       checkpointed_through(world_.durable[broker], key));
         judge_file("has saved producer windows as of",
                    windows_through(world_.durable[broker], key));
         const std::string start =

@@ -224,7 +224,9 @@ class QueriesTrue : public Checker {
             for (; count < messages.size() && messages[count].partition == position.partition;
                  ++count, ++next) {
                 next = judge_step(read, log, next, messages[count].sequence.value);
-                judge_content(log, messages[count]);
+                const bool may_be_cut =
+                    read.peek_bytes && messages[count].value.size() == *read.peek_bytes;
+                if (!may_be_cut) judge_content(log, messages[count]);
                 bytes += wire::ReadResultWriter::size_of(messages[count]);
             }
             const auto gap_end =

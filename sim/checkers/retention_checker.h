@@ -10,10 +10,12 @@
 
 namespace mortar::sim {
 
+inline constexpr int RETENTION_CHECKER = 30;
+
 class RetentionChecker final : public KafkaChecker {
   public:
     RetentionChecker(const WorldView& world, const SimWorld& clock, Violations& violations)
-        : KafkaChecker(30, violations), world_(world), clock_(clock) {}
+        : KafkaChecker(RETENTION_CHECKER, violations), world_(world), clock_(clock) {}
 
     void on_admin(const AdminRequest& admin) override;
     void on_admin_ok(const AdminRequest& admin, ByteSpan result) override;

@@ -60,6 +60,7 @@ class RestoredSite {
           cluster_(site_.cluster()),
           brokers_(cluster_.brokers()) {
         share_store(brokers_);
+        site_.leave_guarantees("the cluster begins with a backup");
     }
 
     Result<void> run(const Original& before) { return site_.finish(restore_and_serve(before)); }
@@ -190,11 +191,7 @@ class RestoredSite {
         const auto clone = std::make_unique<Site>(scene_);
         const DrillCluster::Brokers& clones = clone->cluster().brokers();
         share_store(clones);
-        for (const auto& broker : brokers_) {
-            DiskState copy = broker->node().disk().image();
-            copy.lose_power({.kind = PowerImage::Kind::ALL});
-            clones.at(broker->index())->node().disk().restore(std::move(copy));
-        }
+        clone->clone_disks_of(site_);
         MORTAR_TRY(clone->restart_all());
         const DrillCluster::Stored of_stray = MORTAR_TRY(clone->publish(RESTORED_TOPIC));
         BrokerNode& cloned_node = *clones.at(stray.index());

@@ -6,8 +6,10 @@
 
 #include "core/backup/restore.h"
 #include "sim/base/archive_source.h"
+#include "sim/base/checker_names.h"
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
+#include "sim/checkers/tier_checkers.h"
 #include "sim/drill/site_watch.h"
 #include "sim/trace/explain.h"
 
@@ -23,41 +25,62 @@ Result<void> remove_tree(Fiber& fiber, Disk& disk, const std::string& path) {
     return removed.is(ErrorCode::NOT_FOUND) ? Result<void>() : removed;
 }
 
+std::unique_ptr<RunOptions> site_options(const Params& params, std::uint64_t seed,
+                                         FetchFrom source) {
+    auto options = std::make_unique<RunOptions>();
+    options->seed = seed;
+    options->pins = params.all();
+    options->pins["tiering"] = 0;
+    options->pins["store_latency_ms"] = 20;
+    options->pins["follower_fetch"] = std::to_underlying(source);
+    return options;
+}
+
 }  // namespace
 
-Site::Site(const DrillScene& scene)
-    : Site(scene.cluster.world(), scene.params, scene.stacks, scene.cluster.rng().next(),
-           [&outer = scene.cluster](const std::string& event) {
-               outer.tell(std::string(SCRIPT_CLUSTER) + event);
-           }) {
+Site::Site(const DrillScene& scene, FetchFrom source)
+    : Site(
+          scene.cluster.world(), scene.params, scene.stacks, scene.cluster.rng().next(),
+          [&outer = scene.cluster](const std::string& event) {
+              outer.tell(std::string(SCRIPT_CLUSTER) + event);
+          },
+          source) {
+    watch_ = std::make_unique<SiteWatch>(*state_);
     cluster_->tell("it is created");
 }
 
 Site::Site(SimWorld& outer_world, const Params& params, StackPool& stacks, std::uint64_t seed,
            const std::function<void(const std::string&)>& tell)
-    : params_(params), stacks_(stacks), outer_world_(outer_world), world_(seed, stacks) {
+    : Site(outer_world, params, stacks, seed, tell, FetchFrom::LEADER) {}
+
+Site::Site(SimWorld& outer_world, const Params& params, StackPool& stacks, std::uint64_t seed,
+           const std::function<void(const std::string&)>& tell, FetchFrom source)
+    : params_(params),
+      stacks_(stacks),
+      outer_world_(outer_world),
+      options_(site_options(params, seed, source)),
+      state_(std::make_unique<RunState>(
+          *options_, stacks,
+          [this](BrokerNode& broker, const Result<void>& ended) {
+              exits_[broker.index()] =
+                  broker.name() +
+                  " stopped: " + (ended.ok() ? "without an error" : ended.error().to_string());
+          })),
+      world_(state_->world),
+      brokers_(state_->brokers) {
+    // A script may cause a fault at any time.
+    state_->faults_end = NEVER;
     Rng speeds = world_.stream("run", "personality");
     world_.network().set_speed(net_speed(params));
     world_.set_wall_start_unix_ms(outer_world.wall_start_unix_ms() +
                                   static_cast<std::uint64_t>(outer_world.now().ns / 1'000'000));
     world_.set_log_sink(outer_world.log_sink());
-    const std::size_t count = broker_count_of(params);
-    for (std::size_t i = 0; i < count; ++i) {
-        SimNode& node = world_.add_node(broker_name(i, count));
-        node.disk().set_speed(disk_speed(params, speeds));
-        brokers_.push_back(std::make_unique<BrokerNode>(
-            node, i, params, [this](BrokerNode& broker, const Result<void>& ended) {
-                exits_[broker.index()] =
-                    broker.name() +
-                    " stopped: " + (ended.ok() ? "without an error" : ended.error().to_string());
-            }));
-    }
     for (const auto& broker : brokers_) {
+        broker->node().disk().set_speed(disk_speed(params, speeds));
         power_off(*broker);
         broker->on_wiped();
         broker->is_retired = broker->index() >= params["nodes"];
     }
-    watch_ = std::make_unique<SiteWatch>(world_, brokers_);
     DrillCluster::Control control;
     control.run_while = [this](const std::function<bool()>& goes_on, MonoTime limit) {
         while (goes_on() && world_.step(limit)) {
@@ -65,9 +88,12 @@ Site::Site(SimWorld& outer_world, const Params& params, StackPool& stacks, std::
         if (goes_on()) world_.run_until(limit);
     };
     control.kill = power_off;
-    control.start = [](BrokerNode& broker, bool is_wiped) {
-        if (is_wiped) broker.node().disk().wipe();
-        if (is_wiped) broker.on_wiped();
+    control.start = [this](BrokerNode& broker, bool is_wiped) {
+        if (is_wiped) {
+            watch_->before_disk_replaced(broker);
+            broker.node().disk().wipe();
+            broker.on_wiped();
+        }
         broker.node().restart();
         broker.start();
     };
@@ -81,6 +107,56 @@ Site::~Site() {
     for (const auto& broker : brokers_)
         power_off(*broker);
     outer_world_.trace(world_.trace_hash());
+}
+
+std::shared_ptr<SimBucket> Site::add_store() {
+    RunState& state = *state_;
+    state.tier =
+        std::make_shared<TierCheckers>(brokers_, state.params, state.view, state.history,
+                                       state.durable_logs, state.checkers, state.violations);
+    return state_->tier->bucket();
+}
+
+void Site::leave_guarantees(const std::string& why) {
+    if (watch_ != nullptr && watch_->stop_judging_history())
+        cluster_->tell("the guarantees end, because " + why);
+}
+
+void Site::excuse(int checker, const std::string& why) {
+    cluster_->tell(checker_label(checker) + " is excused, because " + why);
+    watch_->set_excused(checker, true);
+}
+
+void Site::end_excuse(int checker) {
+    watch_->set_excused(checker, false);
+}
+
+void Site::note_bad_block(const BrokerNode& broker, const std::string& path) {
+    watch_->on_edited(broker, path);
+}
+
+void Site::observe_disk(const BrokerNode& broker, OperationHook hook) {
+    watch_->on_disk[broker.index()] = std::move(hook);
+}
+
+void Site::observe_peer_frames(std::function<void(const PeerFrameSent&)> on_frame) {
+    watch_->on_peer_frame = std::move(on_frame);
+}
+
+void Site::clone_disks_of(Site& original) {
+    leave_guarantees("the cluster begins with copies of another's disks");
+    original.state_->view.clone = &world_;
+    for (const auto& broker : original.brokers_) {
+        DiskState copy = broker->node().disk().image();
+        copy.lose_power({.kind = PowerImage::Kind::ALL});
+        brokers_.at(broker->index())->node().disk().restore(std::move(copy));
+    }
+}
+
+void Site::roll_back(BrokerNode& broker, DiskState image) {
+    watch_->before_disk_replaced(broker);
+    broker.node().disk().restore(std::move(image));
+    broker.is_on_old_image = true;
 }
 
 void Site::power_off(BrokerNode& broker) {
@@ -99,7 +175,6 @@ Result<void> Site::stop(BrokerNode& broker) {
 
 Result<void> Site::remove(BrokerNode& broker, const std::string& path) {
     cluster_->tell(path + " is removed on " + broker.name());
-    watch_->on_disk_edited();
     power_off(broker);
     broker.node().restart();
     Disk& disk = broker.node().disk();
@@ -125,7 +200,7 @@ Result<void> Site::restore(Fiber& fiber, BrokerNode& broker, ByteSpan archive,
 
 Result<void> Site::restore(BrokerNode& broker, ByteSpan archive,
                            const backup::RestoreOptions& restoring) {
-    watch_->on_disk_edited();
+    leave_guarantees("a backup is restored");
     broker.node().restart();
     Result<void> restored =
         cluster_->call(broker.node(), "the archive is restored",

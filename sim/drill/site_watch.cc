@@ -3,92 +3,164 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
 
 #include "sim/base/checker_names.h"
-#include "sim/checkers/checkers.h"
 #include "sim/checkers/member_checker.h"
-#include "sim/checkers/transaction_checkers.h"
+#include "sim/state/checker_allowances.h"
 
 namespace mortar::sim {
 namespace {
 
 constexpr int VALID_FRAMES_CHECKER = 14;
-constexpr std::array CHECKERS_OF_MESSAGES = {1,  3,  6,  7,  8,  10, 12, 14, 18,
-                                             20, 21, 22, 25, 31, 36, 93, 130};
 
 }  // namespace
 
-SiteWatch::SiteWatch(SimWorld& world, const DrillCluster::Brokers& brokers)
-    : world_(world), brokers_(brokers) {
-    for (const auto& broker : brokers)
-        view_.durable.push_back(broker->durable_image());
-    view_.has_deleted = [this](std::size_t broker, PartitionKey key) {
-        return brokers_[broker]->has_deleted(key);
-    };
-    view_.applied = [this](std::size_t broker) { return brokers_[broker]->applied(); };
-    checkers_ = make_checkers(view_, violations_);
-    if (const std::size_t founder_count = present_brokers(brokers).size();
-        founder_count < brokers.size()) {
-        view_.members = std::make_shared<VoterHistory>(view_.durable, founder_count);
-        checkers_.push_back(std::make_unique<MemberChecker>(violations_, view_));
-    }
-    checkers_.push_back(make_fencing_checker(view_, violations_));
-    checkers_.push_back(make_vote_checker(view_, violations_));
-    std::ranges::move(make_replica_checkers(view_, violations_), std::back_inserter(checkers_));
-    std::ranges::move(make_election_checkers(view_, violations_), std::back_inserter(checkers_));
-    std::erase_if(checkers_, [](const auto& checker) {
-        return std::ranges::count(CHECKERS_OF_MESSAGES, checker->number()) == 0;
+SiteWatch::SiteWatch(RunState& state)
+    : on_disk(state.brokers.size()),
+      state_(state),
+      watch_(state, Watched::SCRIPT, {[this](const PeerFrameSent& frame) {
+                 if (on_peer_frame) on_peer_frame(frame);
+             }}),
+      lives_(state.brokers.size()) {
+    state.checkers.insert(state.checkers.begin(), std::make_unique<CheckerAllowances>(state));
+    if (state.changes_members())
+        state.checkers.push_back(std::make_unique<MemberChecker>(state.violations, state.view));
+    for (const auto& broker : state.brokers)
+        hook_disk(*broker);
+    state.world.network().set_send_hook([this](const SendInfo& send, ByteSpan bytes) {
+        notice_changes();
+        watch_.wire().on_send(send, bytes);
     });
-    world.network().set_send_hook(std::bind_front(&SiteWatch::on_send, this));
+    state.world.network().set_receive_hook(std::bind_front(&WireWatch::on_receive, &watch_.wire()));
+    schedule_look();
 }
 
 SiteWatch::~SiteWatch() {
-    world_.network().set_send_hook(nullptr);
+    state_.world.network().set_send_hook(nullptr);
+    state_.world.network().set_receive_hook(nullptr);
 }
 
-void SiteWatch::on_disk_edited() {
-    is_edited_ = true;
-    std::erase_if(checkers_,
-                  [](const auto& checker) { return checker->number() != VALID_FRAMES_CHECKER; });
+void SiteWatch::hook_disk(BrokerNode& broker) {
+    SimDisk& disk = broker.node().disk();
+    disk.set_corruption_hook([this, &broker](const std::string& path, ByteSpan intact) {
+        watch_.corruptions().before_corruption(broker.index(), path, intact);
+        on_edited(broker, path);
+    });
+    disk.set_operation_hook([this, &broker](OperationPoint point, const DiskOperation& operation) {
+        if (broker.broker() != nullptr) {
+            notice_changes();
+            watch_.disk(broker.index()).on_operation(point, operation);
+        } else if (point == OperationPoint::BEFORE) {
+            before_edit(broker, operation);
+        }
+        if (const OperationHook& hook = on_disk[broker.index()]) hook(point, operation);
+    });
 }
 
-// Scripts kill and start nodes themselves, so it looks for what has changed.
-void SiteWatch::on_send(const SendInfo& send, ByteSpan bytes) {
-    std::uint64_t start_count = 0;
-    for (const auto& broker : brokers_) {
-        start_count += broker->node().life();
-        if (!is_edited_ && broker->node().disk().was_tampered_with()) on_disk_edited();
+// No broker runs on the node, so this is the script.
+void SiteWatch::before_edit(BrokerNode& broker, const DiskOperation& operation) {
+    if (operation.op != DiskOp::REMOVE && operation.op != DiskOp::RENAME) return;
+    // A node without its promise is blank, as after the loss of its disk, but its other files stay as they are.
+    if (operation.path == "replica/state") {
+        notice_changes();
+        watch_.corruptions().before_blank(broker);
     }
-    if (std::exchange(start_count_, start_count) != start_count) {
-        wire_.end_dead_connections();
-        for (const auto& checker : checkers_)
-            checker->on_broker_down();
-    }
-    wire_.on_send(send, bytes);
-}
-
-void SiteWatch::view_replicas() {
-    replicas_.clear();
-    for (const auto& broker : brokers_) {
-        if (broker->is_ready()) replicas_.push_back(broker->replica_view());
-    }
-    const LeaderEpoch before = newest_epoch_;
-    for (const ReplicaView& replica : replicas_)
-        newest_epoch_ = std::max(newest_epoch_, replica.leader_epoch);
-    for (const auto& checker : checkers_) {
-        if (newest_epoch_ != before) checker->on_broker_down();
-        checker->on_replica_views(replicas_);
+    const SimDisk& disk = broker.node().disk();
+    std::vector<std::string> paths = {std::string(operation.path), std::string(operation.to_path)};
+    if (!disk.durable_read(paths.front())) paths = disk.durable_files(paths.front());
+    for (const std::string& path : paths) {
+        const std::optional<ByteVector> intact = disk.durable_read(path);
+        if (!intact) continue;
+        watch_.corruptions().before_corruption(broker.index(), path, *intact);
+        // While the logs can still be read.
+        watch_.corruptions().on_corrupted(broker, path);
+        watch_.corruptions().before_recovery(broker);
+        on_edited(broker, path);
     }
 }
 
-Result<void> SiteWatch::verdict() const {
-    if (!violations_.any()) return {};
-    const Violation& first = violations_.all().front();
-    return make_error(
-        ErrorCode::DAMAGED,
-        fmt::format("expected: {}: {}, but at {} ms of the test: {}", checker_label(first.checker),
-                    first.promise, first.time.ns / 1'000'000, first.seen));
+void SiteWatch::before_disk_replaced(BrokerNode& broker) {
+    notice_changes();
+    watch_.corruptions().before_wipe(broker);
+}
+
+void SiteWatch::notice_changes() {
+    for (const auto& [broker, path] : std::exchange(edited_, {})) {
+        watch_.corruptions().on_corrupted(*state_.brokers[broker], path);
+        watch_.corruptions().before_recovery(*state_.brokers[broker]);
+    }
+    for (const auto& broker : state_.brokers) {
+        const bool runs = broker->node().alive() && broker->broker() != nullptr;
+        const auto life = runs ? std::optional(broker->node().life()) : std::nullopt;
+        const auto before = std::exchange(lives_[broker->index()], life);
+        if (!before || before == life) continue;
+        watch_.corruptions().extend_to_later_records(*broker);
+        watch_.on_down(*broker);
+        watch_.after_broker_dropped();
+    }
+}
+
+void SiteWatch::look() {
+    notice_changes();
+    if (dismissed_.empty()) watch_.look();
+    watch_.on_idle();
+}
+
+void SiteWatch::schedule_look() {
+    state_.world.after(VIEW_EVERY, [this] {
+        look();
+        schedule_look();
+    });
+}
+
+bool SiteWatch::stop_judging_history() {
+    if (!dismissed_.empty()) return false;
+    for (auto& checker : state_.checkers) {
+        if (checker->number() != VALID_FRAMES_CHECKER &&
+            !std::ranges::contains(watch_.disk_checkers(), checker.get()))
+            dismissed_.push_back(std::move(checker));
+    }
+    std::erase(state_.checkers, nullptr);
+    for (const auto& checker : dismissed_)
+        set_excused(checker->number(), true);
+    for (const auto& broker : state_.brokers) {
+        broker->delivery_observer = nullptr;
+        broker->trimmed = nullptr;
+    }
+    return true;
+}
+
+void SiteWatch::set_excused(int checker, bool is_excused) {
+    read_violations();
+    if (is_excused) {
+        excused_.insert(checker);
+    } else {
+        excused_.erase(checker);
+    }
+}
+
+void SiteWatch::read_violations() {
+    const std::vector<Violation>& all = state_.violations.all();
+    for (; read_violation_count_ < all.size(); ++read_violation_count_) {
+        const Violation& next = all[read_violation_count_];
+        if (!violation_ && !excused_.contains(next.checker)) violation_ = next;
+    }
+}
+
+Result<void> SiteWatch::verdict() {
+    look();
+    if (BrokerNode* leader = dismissed_.empty() ? watch_.leaders().leader() : nullptr) {
+        LogViews& logs = watch_.leaders().logs();
+        logs.note(*leader->broker());
+        logs.show(*leader, leader->cached_image());
+        if (state_.view.rotten.empty() && logs.are_level()) logs.compare();
+    }
+    read_violations();
+    if (!violation_) return {};
+    return make_error(ErrorCode::DAMAGED,
+                      fmt::format("expected: {}: {}, but at {} ms of the test: {}",
+                                  checker_label(violation_->checker), violation_->promise,
+                                  violation_->time.ns / 1'000'000, violation_->seen));
 }
 
 }  // namespace mortar::sim

@@ -1,6 +1,8 @@
 #include "sim/kafka/model_test.h"
 
 #include "sim/acceptance/acceptance.h"
+#include "sim/checkers/kafka_checkers.h"
+#include "sim/checkers/transaction_checkers.h"
 #include "sim/kafka/transaction_steps.h"
 
 namespace mortar::sim {
@@ -205,6 +207,12 @@ Result<std::uint64_t> run_kafka_model_test(std::uint64_t number, const DrillScen
     pins["nodes"] = focus != kafka_wire::Focus::EXPIRY && scene.cluster.rng().one_in(3) ? 3 : 1;
     const Params params(0, pins);
     return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr}, [focus](Site& site) {
+        // The model predicts the responses that these would judge.
+        site.excuse(KAFKA_OFFSETS_CHECKER, "native commands set offsets too");
+        site.excuse(KAFKA_GENERATIONS_CHECKER, "groups are deleted natively, and then count anew");
+        site.excuse(KAFKA_BYTES_CHECKER, "the broker must complete batches, and codecs change");
+        site.excuse(KAFKA_MEMBERS_CHECKER, "members invent their ids and their partitions");
+        site.excuse(FENCING_CAUSE_CHECKER, "producers invent their ids and their epochs");
         const auto trial = std::make_unique<kafka_wire::Trial>(
             site.cluster(), focus == kafka_wire::Focus::RIGHTS ? kafka_wire::USER_HOST : "kafka");
         kafka_wire::run_trial(*trial, site, focus);

@@ -40,6 +40,8 @@ class DiskWatch {
 
     // Only one broker of a run has the planned crash and fills the sync sites.
     void start(bool has_plan);
+    // For an owner that keeps the disk's hook, instead of calling start.
+    void on_operation(OperationPoint point, const DiskOperation& operation);
     void on_down() {
         owes_sync_.clear();
         replaced_.clear();
@@ -51,7 +53,6 @@ class DiskWatch {
     }
 
   private:
-    void on_operation(OperationPoint point, const DiskOperation& operation);
     void crash_if_planned(OperationPoint point, const DiskOperation& operation);
     void tell_rewritten(const DiskOperation& operation);
     void judge_replacement(OperationPoint point, const DiskOperation& operation);

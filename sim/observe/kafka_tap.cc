@@ -104,6 +104,17 @@ bool take_records(KafkaFetched& fetched,
 
 }  // namespace
 
+std::string native_name_of(const std::string& kafka_name) {
+    const std::string padded = "." + kafka_name + ".";
+    std::string name = kafka_name;
+    for (std::size_t i = 0; i < name.size(); ++i) {
+        if (name[i] == '.' &&
+            (padded[i] == '.' || padded[i + 2] == '.' || name.substr(i) == ".dlq"))
+            name[i] = '~';
+    }
+    return name;
+}
+
 void KafkaTap::on_client_bytes(ConnId conn, ByteSpan bytes) {
     Connection& connection = connections_[conn];
     cut_kafka_frames(connection.from_client, bytes,
@@ -307,7 +318,8 @@ bool KafkaTap::on_answered(KafkaTicks, const kafka_wire::CreateTopicsRequest&,
 
 // The checkers take it for a native request that gets no response.
 void KafkaTap::allow_trims(const std::string& topic, const wire::Manage& request) {
-    const AdminRequest admin{0, DeclareRequest{topic, 0, wire::DECLARE_FLAG_MANAGE, request}};
+    const AdminRequest admin{
+        0, DeclareRequest{native_name_of(topic), 0, wire::DECLARE_FLAG_MANAGE, request}};
     tell([&](Checker& checker) { checker.on_admin(admin); });
 }
 

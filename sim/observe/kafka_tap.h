@@ -12,6 +12,9 @@
 
 namespace mortar::sim {
 
+// As docs/kafka.md describes it.
+std::string native_name_of(const std::string& kafka_name);
+
 class KafkaTap {
   public:
     // Nothing if no broker that is up knows the topic.

@@ -10,18 +10,6 @@ bool is_of_peer_port(const SendInfo& send) {
     return send.local_address.ends_with(PORT) || send.peer_address.ends_with(PORT);
 }
 
-// As docs/kafka.md describes it.
-std::string native_name_of(const std::string& kafka_name) {
-    const std::string padded = "." + kafka_name + ".";
-    std::string name = kafka_name;
-    for (std::size_t i = 0; i < name.size(); ++i) {
-        if (name[i] == '.' &&
-            (padded[i] == '.' || padded[i + 2] == '.' || name.substr(i) == ".dlq"))
-            name[i] = '~';
-    }
-    return name;
-}
-
 }  // namespace
 
 void WireWatch::on_send(const SendInfo& send, ByteSpan bytes) {

@@ -27,12 +27,12 @@ Result<void> fill_a_disk_before_a_journal_round(Site& site) {
     cluster.wait(seconds(4));
     // A follower takes no messages after a sample that shows a full disk, so the script begins right after one.
     bool is_sampled = false;
-    disk.set_operation_hook([&is_sampled](OperationPoint point, const DiskOperation& operation) {
+    site.observe_disk(full, [&is_sampled](OperationPoint point, const DiskOperation& operation) {
         is_sampled =
             is_sampled || (point == OperationPoint::AFTER && operation.op == DiskOp::SPACE);
     });
     const Result<void> sampled = cluster.step_until("space is sampled", [&] { return is_sampled; });
-    disk.set_operation_hook(nullptr);
+    site.observe_disk(full, nullptr);
     MORTAR_TRY(sampled);
     cluster.wait(SPACE_SAMPLE_INTERVAL / 10);
     disk.faults().capacity_bytes = 0;

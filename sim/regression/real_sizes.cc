@@ -66,7 +66,7 @@ Result<void> fetch_large_messages_of_many_logs(Site& site) {
     cluster.kill(*started.leader);
     narrow_links_to(cluster, behind, 800);
     std::set<PartitionKey> requested;
-    const SentPeerFrames sent(behind, [&](const PeerFrameSent& frame) {
+    const SentPeerFrames sent(site, behind, [&](const PeerFrameSent& frame) {
         if (frame.op == peer::Op::FETCH && frame.as<peer::Fetch>().log.topic_id == log.topic_id)
             requested.insert(frame.as<peer::Fetch>().log);
     });
@@ -141,7 +141,7 @@ Result<void> fetch_a_large_start_file_between_trims(Site& site) {
     const std::uint64_t offered = start_of(*started.leader);
     cluster.break_link(*started.leader, *started.follower, {.latency = milliseconds(150)});
     std::size_t part_count = 0;
-    const SentPeerFrames sent(*started.follower, [&](const PeerFrameSent& frame) {
+    const SentPeerFrames sent(site, *started.follower, [&](const PeerFrameSent& frame) {
         if (frame.op == peer::Op::SNAPSHOT && frame.as<peer::Snapshot>().start_of == started.log)
             ++part_count;
     });

@@ -12,15 +12,14 @@ namespace mortar::sim {
 namespace {
 
 // The process dies before it has synced the directory, and the page cache keeps the new file.
-Result<void> kill_after_rename_to(DrillCluster& cluster, BrokerNode& broker,
-                                  const std::string& path) {
+Result<void> kill_after_rename_to(Site& site, BrokerNode& broker, const std::string& path) {
     bool is_renamed = false;
-    broker.node().disk().set_operation_hook([&](OperationPoint point,
-                                                const DiskOperation& operation) {
+    site.observe_disk(broker, [&](OperationPoint point, const DiskOperation& operation) {
         is_renamed = is_renamed || (point == OperationPoint::AFTER && operation.to_path == path);
     });
-    Result<void> renamed = cluster.step_until(path + " is replaced", [&] { return is_renamed; });
-    broker.node().disk().set_operation_hook(nullptr);
+    Result<void> renamed =
+        site.cluster().step_until(path + " is replaced", [&] { return is_renamed; });
+    site.observe_disk(broker, nullptr);
     broker.node().kill();
     return renamed;
 }
@@ -60,7 +59,7 @@ Result<void> restart_before_a_repair_is_durable(Site& site) {
     const std::string first = log_files(disk, started.directory, ".seg").at(0);
     disk.flip_bit(first, PAGE_BYTES + 40, 0);
     cluster.start(killed);
-    MORTAR_TRY(kill_after_rename_to(cluster, killed, first));
+    MORTAR_TRY(kill_after_rename_to(site, killed, first));
     cluster.restart(killed);
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(site.holds_acknowledged(killed),
@@ -76,7 +75,7 @@ Result<void> restart_before_a_quarantine_is_durable(Site& site) {
     SimDisk& disk = killed.node().disk();
     corrupt_metadata_logs(disk);
     cluster.start(killed);
-    MORTAR_TRY(kill_after_rename_to(cluster, killed, "metadata/quarantine/1/quarantine-1.txt"));
+    MORTAR_TRY(kill_after_rename_to(site, killed, "metadata/quarantine/1/quarantine-1.txt"));
     cluster.restart(killed);
     MORTAR_TRY(cluster.await_healthy());
     return cluster.expect(!disk.durable_read("metadata/quarantine-1.txt"),

@@ -15,9 +15,8 @@ constexpr Duration STORE_FAULT_NOTICED_WITHIN = seconds(10);
 constexpr Duration PREFERRED_NODE_LEADS_WITHIN = PREFERRED_LEADER_WAIT + seconds(10);
 
 // Ends with a healthy cluster, and with messages that only the store has.
-Result<void> move_topic_to_store(Site& site, const std::shared_ptr<SimBucket>& bucket,
-                                 TieredTopic& topic) {
-    MORTAR_TRY(restart_with_store(site, bucket));
+Result<void> move_topic_to_store(Site& site, TieredTopic& topic) {
+    MORTAR_TRY(site.restart_all());
     MORTAR_TRY(topic.create({{"local.retention.ms", "0"}}));
     MORTAR_TRY(topic.publish(90));
     MORTAR_TRY(topic.await_all_cold());
@@ -64,7 +63,8 @@ std::string reported_object_fault(BrokerNode& broker) {
 Result<void> cut_the_leader_off_from_the_store(Site& site) {
     DrillCluster& cluster = site.cluster();
     TieredTopic topic(cluster, "tiered");
-    MORTAR_TRY(move_topic_to_store(site, std::make_shared<SimBucket>(), topic));
+    site.add_store();
+    MORTAR_TRY(move_topic_to_store(site, topic));
     BrokerNode& preferred = *cluster.brokers().front();
     const auto leads = [&] { return cluster.leader() == &preferred; };
     MORTAR_TRY(cluster.await("the preferred node leads", PREFERRED_NODE_LEADS_WITHIN, leads));
@@ -104,9 +104,9 @@ Result<void> cut_the_leader_off_from_the_store(Site& site) {
 
 Result<void> lose_an_object_that_nobody_reads(Site& site) {
     DrillCluster& cluster = site.cluster();
-    const auto bucket = std::make_shared<SimBucket>();
+    const auto bucket = site.add_store();
     TieredTopic topic(cluster, "tiered");
-    MORTAR_TRY(move_topic_to_store(site, bucket, topic));
+    MORTAR_TRY(move_topic_to_store(site, topic));
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
     const std::vector<SeenEntry> objects = topic.objects();
     MORTAR_TRY(cluster.expect(Got(objects.size()) >= 3, "the messages fill three objects"));

@@ -17,21 +17,16 @@ LoggedEvents::~LoggedEvents() {
     world_.set_log_sink(std::move(outer_sink_));
 }
 
-SentPeerFrames::SentPeerFrames(BrokerNode& broker, PeerTap::OnFrame on_frame)
-    : network_(broker.node().world().network()), tap_(std::move(on_frame)) {
-    MORTAR_ASSERT(!broker.node().alive());
-    network_.set_send_hook([this, &broker, port = ":" + std::to_string(PEER_PORT)](
-                               const SendInfo& send, ByteSpan bytes) {
-        if (send.node != &broker.node()) return;
-        if (!send.local_address.ends_with(port) && !send.peer_address.ends_with(port)) return;
-        PeerFrameSent way;
-        way.conn = send.conn_id;
-        tap_.on_bytes(way, bytes);
+SentPeerFrames::SentPeerFrames(Site& site, const BrokerNode& broker,
+                               std::function<void(const PeerFrameSent&)> on_frame)
+    : site_(site) {
+    site.observe_peer_frames([&broker, on_frame = std::move(on_frame)](const PeerFrameSent& frame) {
+        if (frame.from == broker.index()) on_frame(frame);
     });
 }
 
 SentPeerFrames::~SentPeerFrames() {
-    network_.set_send_hook(nullptr);
+    site_.observe_peer_frames(nullptr);
 }
 
 }  // namespace mortar::sim

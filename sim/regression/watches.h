@@ -5,8 +5,7 @@
 #include <set>
 #include <string>
 
-#include "sim/drill/drill_cluster.h"
-#include "sim/observe/peer_tap.h"
+#include "sim/drill/site.h"
 
 namespace mortar::sim {
 
@@ -26,17 +25,17 @@ class LoggedEvents {
     std::set<std::string> events_;
 };
 
-// Reports the frames that one broker sends to its peers. The broker must be down when it begins, and only one may exist.
+// Reports the frames that one broker sends to its peers. Only one may exist.
 class SentPeerFrames {
   public:
-    SentPeerFrames(BrokerNode& broker, PeerTap::OnFrame on_frame);
+    SentPeerFrames(Site& site, const BrokerNode& broker,
+                   std::function<void(const PeerFrameSent&)> on_frame);
     ~SentPeerFrames();
     SentPeerFrames(const SentPeerFrames&) = delete;
     SentPeerFrames& operator=(const SentPeerFrames&) = delete;
 
   private:
-    SimNetwork& network_;
-    PeerTap tap_;
+    Site& site_;
 };
 
 }  // namespace mortar::sim

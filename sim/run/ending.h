@@ -4,8 +4,8 @@
 #include <map>
 
 #include "sim/base/scenario.h"
-#include "sim/run/leader_watch.h"
 #include "sim/run/supervisor.h"
+#include "sim/state/leader_watch.h"
 
 namespace mortar::sim {
 

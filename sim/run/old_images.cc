@@ -64,10 +64,4 @@ bool OldImages::is_rolling_back() const {
            });
 }
 
-void OldImages::on_folder_synced(BrokerNode& broker, std::string_view folder) {
-    if (broker.is_on_old_image && folder == "replica" &&
-        std::ranges::count(broker.node().disk().durable_names("replica"), "state") == 0)
-        broker.is_on_old_image = false;
-}
-
 }  // namespace mortar::sim

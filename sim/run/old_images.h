@@ -22,7 +22,6 @@ class OldImages {
     // A broker is on an old copy, or about to be. Only the stamps that its peers have kept can show that.
     bool is_rolling_back() const;
     void forget_copy() { copy_.reset(); }
-    static void on_folder_synced(BrokerNode& broker, std::string_view folder);
 
   private:
     struct Copy {

@@ -12,18 +12,9 @@
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 #include "sim/base/rare_events.h"
-#include "sim/checkers/checkers.h"
-#include "sim/checkers/compaction_checker.h"
-#include "sim/checkers/disk_checkers.h"
-#include "sim/checkers/model_checker.h"
-#include "sim/checkers/tier_checkers.h"
-#include "sim/observe/disk_watch.h"
-#include "sim/observe/wire_watch.h"
 #include "sim/run/cluster_copy.h"
-#include "sim/run/corruption_watch.h"
 #include "sim/run/ending.h"
 #include "sim/run/forced_recovery.h"
-#include "sim/run/leader_watch.h"
 #include "sim/run/long_ids.h"
 #include "sim/run/low_disks.h"
 #include "sim/run/old_images.h"
@@ -31,6 +22,7 @@
 #include "sim/run/supervisor.h"
 #include "sim/run/work_costs.h"
 #include "sim/run/workload_clients.h"
+#include "sim/state/cluster_watch.h"
 #include "sim/state/fault_plan.h"
 #include "sim/workload/member_operator.h"
 #include "sim/workload/operator_workload.h"
@@ -42,13 +34,12 @@ constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
 constexpr Duration FIRST_LEADER_PATIENCE = seconds(15);
 constexpr Duration FIRST_LEADER_RESPITE = seconds(5);
 
-// MORTAR_SOMETIMES, MORTAR_ASSERT and alarms reach the run through these; one run at a time in a process.
+// MORTAR_SOMETIMES and MORTAR_ASSERT reach the run through these; one run at a time in a process.
 struct Current {
     std::function<void(const char* name)> on_rare;
     const SimWorld* world = nullptr;
     std::uint64_t seed = 0;
     const std::uint64_t* events = nullptr;
-    std::function<void(const void* log, Alarm, std::string_view detail)> on_alarm = nullptr;
 };
 Current g_current;
 
@@ -72,8 +63,6 @@ class Run {
           clients_(options.scenario != nullptr ? options.scenario->make_clients(state_)
                                                : std::make_unique<WorkloadClients>(state_)),
           faults_(state_.world, fault_control()) {
-        for (const auto& broker : state_.brokers)
-            watch_disk(*broker);
         if (options.trace != nullptr) {
             for (const auto& broker : state_.brokers)
                 options.trace->head.brokers.push_back(broker->name());
@@ -81,36 +70,12 @@ class Run {
         }
         g_current = {[this](const char* name) { on_rare(name); }, &state_.world, options.seed,
                      &state_.report.events};
-        g_current.on_alarm = std::bind_front(&Run::on_alarm, this);
         set_sometimes_hook(count_rare);
-        set_alarm_hook([](const void* log, Alarm alarm, std::string_view detail) {
-            g_current.on_alarm(log, alarm, detail);
-        });
         set_assert_context(assert_context);
-        state_.checkers.push_back(make_model_checker(state_.brokers, state_.params, state_.view,
-                                                     *state_.queues, options.scenario != nullptr,
-                                                     state_.violations));
-        add_disk_checker(make_block_checker(state_.params, state_.violations));
-        add_disk_checker(make_order_checker(state_.view, state_.violations));
-        add_disk_checker(make_switch_checker(state_.view, state_.durable_logs, state_.violations));
-        add_disk_checker(make_snapshot_checker(state_.violations));
         if (!state_.is_cluster()) return;
-        add_disk_checker(make_mark_checker(state_.violations));
-        add_disk_checker(make_corruption_checker(state_.violations));
-        state_.view.has_deleted = [this](std::size_t broker, PartitionKey key) {
-            return state_.brokers[broker]->has_deleted(key);
-        };
-        state_.view.applied = [this](std::size_t broker) {
-            return state_.brokers[broker]->applied();
-        };
         state_.view.has_lost_disk = [this](std::size_t broker) {
             return faults_.has_lost_disk(state_.brokers[broker]->node());
         };
-        state_.checkers.push_back(make_vote_checker(state_.view, state_.violations));
-        for (auto& checker : make_replica_checkers(state_.view, state_.violations))
-            state_.checkers.push_back(std::move(checker));
-        for (auto& checker : make_election_checkers(state_.view, state_.violations))
-            state_.checkers.push_back(std::move(checker));
     }
     ~Run() {
         copy_.reset();
@@ -120,7 +85,6 @@ class Run {
         }
         state_.world.set_log_sink(nullptr);
         set_sometimes_hook(nullptr);
-        set_alarm_hook(nullptr);
         set_assert_context(nullptr);
         g_current = {};
     }
@@ -160,30 +124,20 @@ class Run {
     }
 
   private:
-    void watch_disk(BrokerNode& broker) {
-        DiskWatchEvents events;
-        events.tell = [this](const std::string& event) { state_.tell(event); };
+    ClusterWatch::Events watch_events() {
+        ClusterWatch::Events events;
+        events.on_peer_frame = [this](const PeerFrameSent& frame) {
+            faults_.on_moment(state_.brokers[frame.from]->node(), {peer::op_name(frame.op)});
+        };
+        events.on_disk = [this](BrokerNode& broker, const DiskOperation& done) {
+            if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
+                faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
+        };
         events.on_crashed = [this](SimNode& crashed) {
             on_down(crashed);
             faults_.bring_back(crashed, milliseconds(20));
         };
-        events.on_rewritten = [this, &broker](const std::string& path) {
-            on_rewritten(broker.index(), path);
-        };
-        events.on_done = [this, &broker](const DiskOperation& done) { on_disk(broker, done); };
-        events.on_truncated = [this, &broker](const std::string& path) {
-            if (log_of_path(path)) state_.rare_watch.on_truncated(broker.index());
-        };
-        watches_.push_back(std::make_unique<DiskWatch>(broker.node(), state_.options, state_.report,
-                                                       state_.violations, std::move(events)));
-    }
-
-    WireWatch::Events wire_events() {
-        return {[this] { leaders_.view_replicas(); },
-                [this](const PeerFrameSent& frame) {
-                    faults_.on_moment(state_.brokers[frame.from]->node(),
-                                      {peer::op_name(frame.op)});
-                }};
+        return events;
     }
 
     RunControl run_control() {
@@ -266,14 +220,6 @@ class Run {
         corruptions_.on_corrupted(broker, path);
     }
 
-    // A corrupt head also takes the records that were synced to its file afterwards.
-    void extend_journal_corruption(BrokerNode& broker) {
-        if (budget_.damaged() != &broker) return;
-        const Image image = broker.durable_image();
-        for (const PartitionKey log : image.journal->logs_after_corrupt_heads(image))
-            state_.view.rotten.insert({broker.index(), log});
-    }
-
     void prepare() {
         // While the disks are still fast, so that it fits into the setup.
         if (state_.params["long_ids"] != 0) restore_cluster_with_long_ids(state_);
@@ -305,8 +251,8 @@ class Run {
         for (const auto& broker : state_.brokers)
             broker->install();
         state_.world.run_until(MonoTime{} + SETUP);
-        for (std::size_t i = 0; i < watches_.size(); ++i)
-            watches_[i]->start(i == state_.options.crash.broker);
+        for (std::size_t i = 0; i < state_.brokers.size(); ++i)
+            watch_.disk(i).start(i == state_.options.crash.broker);
         schedule_view();
         schedule_low_disks(state_.world, state_.params, state_.faults_end);
         Rng jumps = state_.world.stream("run", "wall_jumps");
@@ -358,15 +304,6 @@ class Run {
         faults_.skip_until(state_.world.now() + FIRST_LEADER_RESPITE);
     }
 
-    void on_alarm(const void* log, Alarm alarm, std::string_view detail) {
-        for (const auto& broker : state_.brokers) {
-            if (&broker->node().env().log != log) continue;
-            if (broker->is_ready()) corruptions_.before_recovery(*broker);
-            for (auto& checker : state_.checkers)
-                checker->on_alarm(broker->index(), alarm, detail);
-        }
-    }
-
     void on_rare(const char* name) {
         ++state_.report.rare[name];
         const bool is_of_copy = copy_ != nullptr && copy_->is_running();
@@ -379,61 +316,16 @@ class Run {
         }
     }
 
-    void add_disk_checker(std::unique_ptr<DiskChecker> checker) {
-        disk_checkers_.push_back(checker.get());
-        state_.checkers.push_back(std::move(checker));
-    }
-
-    void on_disk(BrokerNode& broker, const DiskOperation& done) {
-        for (DiskChecker* checker : disk_checkers_)
-            checker->on_disk(broker, done);
-        if (state_.tier) state_.tier->on_disk(broker, done);
-        const bool is_sync = done.op == DiskOp::SYNC_DATA || done.op == DiskOp::SYNC_FOLDER;
-        if (state_.probe && is_sync)
-            state_.probe->on_synced(broker.name(), broker.durable_image(), std::string(done.path));
-        if (done.op == DiskOp::WRITE) state_.trims.on_written(broker, done.path);
-        if (done.op == DiskOp::WRITE || done.op == DiskOp::RENAME || done.op == DiskOp::REMOVE)
-            faults_.on_moment(broker.node(), {disk_op_name(done.op), done.path, done.fiber});
-        if (is_sync && done.path == "replica" && state_.view.members) state_.view.members->look();
-        if (done.op == DiskOp::SYNC_FOLDER) OldImages::on_folder_synced(broker, done.path);
-        if (done.op != DiskOp::SYNC_FOLDER && done.op != DiskOp::RENAME) return;
-        const auto key = log_of_folder(done.path);
-        if (!key) return;
-        if (done.op == DiskOp::RENAME) state_.trims.on_log_removed(broker);
-        for (auto& checker : state_.checkers) {
-            if (done.op == DiskOp::RENAME) {
-                checker->on_log_removed(broker.index(), *key);
-            } else {
-                checker->on_log_folder_synced(broker.index(), *key);
-            }
-        }
-    }
-    void on_rewritten(std::size_t broker, const std::string& path) {
-        const auto key = log_of_path(path);
-        const auto base = base_of_segment(path);
-        if (state_.probe && key && base)
-            state_.probe->on_rewritten(state_.brokers[broker]->name(), *key, *base);
-        if (!key || !base) return;
-        corruptions_.on_segment_rewritten(broker, *key, path);
-        for (auto& checker : state_.checkers)
-            checker->on_log_rewritten(broker, *key);
-    }
-
     void on_down(SimNode& node) {
         state_.tell(node.name() + " down");
         BrokerNode* broker = state_.broker_of(node);
         if (broker == nullptr) return clients_->on_node_down(node);
-        leaders_.on_down(*broker);
-        state_.trims.look();
         ++state_.report.broker_restarts;
         state_.rare_watch.on_down(broker->index(), broker->is_ready());
-        extend_journal_corruption(*broker);
-        corruptions_.before_recovery(*broker);
+        if (budget_.damaged() == broker) corruptions_.extend_to_later_records(*broker);
+        watch_.on_down(*broker);
         broker->on_down();
-        watches_[broker->index()]->on_down();
-        for (auto& checker : state_.checkers)
-            checker->on_broker_down();
-        traffic_.end_dead_connections();
+        watch_.after_broker_dropped();
     }
     void on_up(SimNode& node) {
         state_.tell(node.name() + " up");
@@ -446,17 +338,14 @@ class Run {
     void schedule_view() {
         state_.world.after(VIEW_EVERY, [this] {
             look();
-            for (auto& checker : state_.checkers)
-                checker->on_idle();
+            watch_.on_idle();
             schedule_view();
         });
     }
 
     void look() {
         help_the_first_start();
-        traffic_.end_dead_connections();
-        leaders_.look();
-        state_.trims.note_offices();
+        watch_.look();
         budget_.look();
     }
 
@@ -470,7 +359,7 @@ class Run {
         if (state_.options.scenario != nullptr)
             state_.report.acked_pubs += traffic_.kafka_tap().acked_records();
         state_.report.acked_messages = traffic_.tap().acked_messages();
-        state_.report.disk_operations = watches_[state_.options.crash.broker]->operation_count();
+        state_.report.disk_operations = watch_.disk(state_.options.crash.broker).operation_count();
         state_.report.faults = faults_.fired();
         state_.report.parameters = state_.params.all();
         for (const auto& checker : state_.checkers)
@@ -502,16 +391,15 @@ class Run {
     }
 
     RunState state_;
-    std::vector<std::unique_ptr<DiskWatch>> watches_;  // by broker
-    LeaderWatch leaders_{state_};
     std::unique_ptr<Clients> clients_;
     FaultRunner faults_;
-    WireWatch traffic_{state_.world, state_.brokers, state_.view, state_.checkers, wire_events()};
+    ClusterWatch watch_{state_, Watched::RUN, watch_events()};
+    LeaderWatch& leaders_ = watch_.leaders();
+    WireWatch& traffic_ = watch_.wire();
+    CorruptionWatch& corruptions_ = watch_.corruptions();
     Supervisor supervisor_{state_, faults_, [this](SimNode& node) { on_down(node); }};
     OldImages old_images_{state_};
     DamageBudget budget_{state_};
-    CorruptionWatch corruptions_{state_};
-    std::vector<DiskChecker*> disk_checkers_;
     std::optional<OperatorWorkload> operator_;
     std::optional<ForcedRecovery> forced_;
     std::optional<MemberOperator> member_operator_;

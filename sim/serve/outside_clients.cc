@@ -9,8 +9,8 @@
 
 #include "sim/base/phases.h"
 #include "sim/handler/raise_format.h"
-#include "sim/serve/checker_allowances.h"
 #include "sim/serve/unacknowledged.h"
+#include "sim/state/checker_allowances.h"
 #include "sim/state/run_state.h"
 
 namespace mortar::sim {

@@ -1,4 +1,4 @@
-#include "sim/run/corruption_watch.h"
+#include "sim/state/corruption_watch.h"
 
 #include "sim/acceptance/test_client.h"
 #include "sim/checkers/checkers.h"

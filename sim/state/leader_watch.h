@@ -6,10 +6,15 @@
 
 namespace mortar::sim {
 
+// Only the cluster of the run counts towards the rare events that describe a run.
+enum class Watched : std::uint8_t { RUN, SCRIPT };
+
 class LeaderWatch {
   public:
-    explicit LeaderWatch(RunState& state)
-        : state_(state), logs_(state.view, state.brokers, state.checkers) {}
+    LeaderWatch(RunState& state, Watched watched)
+        : state_(state),
+          is_of_run_(watched == Watched::RUN),
+          logs_(state.view, state.brokers, state.checkers) {}
 
     // Of several that think so the newest; a broker that is alone does once the run has seen it serve.
     BrokerNode* leader() const;
@@ -35,6 +40,7 @@ class LeaderWatch {
     void take_office(BrokerNode& broker, LeaderEpoch leader_epoch);
 
     RunState& state_;
+    bool is_of_run_;
     LogViews logs_;
     std::vector<ReplicaView> replica_views_;  // kept for its memory
     std::optional<Office> office_;

@@ -1,10 +1,11 @@
-// checker_allowances: tells the checkers about legal things that outside clients do and the built-in workload never does.
+// checker_allowances: tells the checkers about legal things that scripts and outside clients do and the built-in workload never does.
 // Use:      it must come first among the checkers, so that they are told before they judge the same event.
 #pragma once
 
 #include <map>
 #include <string>
 
+#include "sim/checkers/retention_checker.h"
 #include "sim/state/run_state.h"
 
 namespace mortar::sim {
@@ -23,9 +24,15 @@ class CheckerAllowances : public Checker {
             checker->on_group_delete_sent(group);
     }
 
-  private:
-    static constexpr int RETENTION_CHECKER = 30;
+    void on_admin(const AdminRequest& admin) override {
+        const auto* append =
+            std::get_if<wire::AppendToMirrors>(std::get_if<wire::ImportRequest>(&admin.request));
+        if (append == nullptr) return;
+        for (const wire::MirrorRange& range : append->ranges)
+            state_.view.imported.insert(range.key.topic_id);
+    }
 
+  private:
     RunState& state_;
     std::map<std::string, TopicId> topic_of_group_;  // of its first subscription
 };

@@ -1,4 +1,4 @@
-#include "sim/run/corruption_watch.h"
+#include "sim/state/corruption_watch.h"
 
 #include "core/base/assert.h"
 #include "sim/image/salvaged_records.h"
@@ -22,10 +22,13 @@ CorruptionWatch::CorruptionWatch(RunState& state)
     : state_(state), corruptions_(state.view.corruptions) {
     for (const auto& broker : state.brokers) {
         broker->node().disk().set_corruption_hook(
-            [&state, index = broker->index()](const std::string& path, ByteSpan intact) {
-                state.view.corruptions.salvaged(index)->add_bytes(path, intact);
-            });
+            std::bind_front(&CorruptionWatch::before_corruption, this, broker->index()));
     }
+}
+
+void CorruptionWatch::before_corruption(std::size_t broker, const std::string& path,
+                                        ByteSpan intact) {
+    corruptions_.salvaged(broker)->add_bytes(path, intact);
 }
 
 void CorruptionWatch::on_corrupted(BrokerNode& broker, const std::string& path) {
@@ -49,6 +52,12 @@ void CorruptionWatch::on_corrupted(BrokerNode& broker, const std::string& path) 
         checker->on_rot(broker.index());
 }
 
+void CorruptionWatch::extend_to_later_records(BrokerNode& broker) {
+    const Image image = broker.durable_image();
+    for (const PartitionKey log : image.journal->logs_after_corrupt_heads(image))
+        state_.view.rotten.insert({broker.index(), log});
+}
+
 void CorruptionWatch::before_recovery(BrokerNode& broker) {
     const Image& image = state_.view.durable[broker.index()];
     if (corruptions_.has_file(broker.index(), "journal/"))
@@ -63,7 +72,7 @@ void CorruptionWatch::on_segment_rewritten(std::size_t broker, PartitionKey log,
         corruptions_.salvaged(broker)->add_file(state_.view.durable[broker], path);
 }
 
-void CorruptionWatch::before_wipe(BrokerNode& broker) {
+void CorruptionWatch::before_blank(BrokerNode& broker) {
     const std::size_t index = broker.index();
     // A blank broker has confirmed nothing since it lost the disk before.
     if (read_state(broker.durable_image())) {
@@ -74,10 +83,15 @@ void CorruptionWatch::before_wipe(BrokerNode& broker) {
             disk.earlier = std::make_shared<const ReplacedDisk>(earlier->second);
         state_.view.replaced[index] = std::move(disk);
     }
-    corruptions_.forget(index);
-    std::erase_if(state_.view.rotten, [index](const auto& copy) { return copy.first == index; });
     for (auto& checker : state_.checkers)
         checker->on_disk_replaced(index);
+}
+
+void CorruptionWatch::before_wipe(BrokerNode& broker) {
+    before_blank(broker);
+    const std::size_t index = broker.index();
+    corruptions_.forget(index);
+    std::erase_if(state_.view.rotten, [index](const auto& copy) { return copy.first == index; });
 }
 
 }  // namespace mortar::sim

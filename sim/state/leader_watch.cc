@@ -1,4 +1,4 @@
-#include "sim/run/leader_watch.h"
+#include "sim/state/leader_watch.h"
 
 #include <fmt/format.h>
 
@@ -31,7 +31,7 @@ void LeaderWatch::view_replicas() {
     }
     for (auto& checker : state_.checkers)
         checker->on_replica_views(replica_views_);
-    state_.rare_watch.on_replica_views(replica_views_);
+    if (is_of_run_) state_.rare_watch.on_replica_views(replica_views_);
 }
 
 bool LeaderWatch::is_mixed() const {
@@ -57,7 +57,7 @@ void LeaderWatch::look() {
         return;
     }
     if (!leading->is_ready()) return;  // it is about to stop
-    MORTAR_SOMETIMES(is_mixed(), MIXED_CLUSTER);
+    MORTAR_SOMETIMES(is_of_run_ && is_mixed(), MIXED_CLUSTER);
     const ReplicaView office = leading->replica_view();
     const LeaderEpoch leader_epoch = office.leader_epoch;
     newest_epoch_ = std::max(newest_epoch_, leader_epoch);
@@ -74,8 +74,9 @@ void LeaderWatch::take_office(BrokerNode& broker, LeaderEpoch leader_epoch) {
     office_ = Office{&broker, leader_epoch};
     ++state_.report.leader_terms;
     if (state_.is_cluster()) {
-        MORTAR_SOMETIMES(is_followed_, ELECTED_AGAIN);
-        MORTAR_SOMETIMES(state_.view.voters_in(leader_epoch).count() == 5 && is_followed_,
+        const bool is_again = is_of_run_ && is_followed_;
+        MORTAR_SOMETIMES(is_again, ELECTED_AGAIN);
+        MORTAR_SOMETIMES(state_.view.voters_in(leader_epoch).count() == 5 && is_again,
                          "run: a leader is elected among five voters");
         is_followed_ = true;
         state_.tell(fmt::format("{} leads in leader_epoch {}", broker.name(), leader_epoch.value));

@@ -117,12 +117,12 @@ Result<void> check_cluster(const HandshakeSelf& self, const Identity& other) {
     }
     // Only the ids of restored clusters have these bytes in common.
     if (archive_epoch(own) == archive_epoch(other.cluster_id)) {
-        return make_error(ErrorCode::INVALID_CONFIG,
-                          fmt::format("it was restored with other nodes in peers, with other "
-                                      "options or from another archive (cluster {}, this node {}); "
-                                      "list the same nodes in every peers, and restore all nodes "
-                                      "alike",
-                                      to_hex(other.cluster_id), to_hex(own)));
+        return make_error(
+            ErrorCode::INVALID_CONFIG,
+            fmt::format("it was restored with other nodes in peers, with other options or from "
+                        "another archive (cluster {}, this node {}); correct peers on the node "
+                        "that does not belong, and start it with an empty data_dir",
+                        to_hex(other.cluster_id), to_hex(own)));
     }
     return make_error(ErrorCode::INVALID_CONFIG,
                       fmt::format("it belongs to cluster {}, this node to {}; check peers, or the "

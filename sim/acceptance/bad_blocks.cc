@@ -6,6 +6,7 @@
 namespace mortar::sim {
 namespace {
 
+constexpr int ALARM_CHECKER = 24;
 constexpr const char* BAD_BLOCK_TOPIC = "blocks";
 constexpr Duration BAD_BLOCK_SCRUB_PAUSE = seconds(2);
 
@@ -21,10 +22,7 @@ std::shared_ptr<bool> break_block(SimDisk& disk, const std::string& path, std::u
     return is_bad;
 }
 
-void break_volume(Site& site, BrokerNode& broker, std::string_view ending = {}) {
-    for (const std::string& path : broker.node().disk().durable_files("topics")) {
-        if (path.ends_with(ending)) site.note_bad_block(broker, path);
-    }
+void break_volume(BrokerNode& broker, std::string_view ending = {}) {
     broker.node().disk().faults().fails = [ending](const DiskOperation& operation) {
         return operation.op == DiskOp::READ && operation.path.starts_with("topics/") &&
                operation.path.ends_with(ending);
@@ -61,7 +59,7 @@ Result<void> outlast_errors_on_all_nodes(Site& site) {
     const bool is_at_start = cluster.rng().one_in(2);
     const std::string_view ending = cluster.rng().one_in(3) ? "" : ".seg";
     for (const auto& broker : cluster.brokers()) {
-        break_volume(site, *broker, ending);
+        break_volume(*broker, ending);
         if (is_at_start) cluster.restart(*broker);
     }
     cluster.wait(BAD_BLOCK_SCRUB_PAUSE * 2);
@@ -77,7 +75,7 @@ Result<void> outlast_errors_on_all_nodes(Site& site) {
 Result<void> leave_unreadable_volume(Site& site) {
     DrillCluster& cluster = site.cluster();
     BrokerNode& leader = *MORTAR_TRY(cluster.await_healthy());
-    break_volume(site, leader);
+    break_volume(leader);
     MORTAR_TRY(cluster.await("a leader that cannot read hands over", CATCH_UP_WITHIN, [&] {
         return cluster.leader() != nullptr && cluster.leader() != &leader;
     }));
@@ -105,6 +103,7 @@ Result<void> accept_bad_blocks(Site& site) {
     MORTAR_TRY(site.restart_all());
     for (const bool is_at_start : {false, true})
         MORTAR_TRY(repair_bad_block(site, partition_folder(topic_id.value, 0), is_at_start));
+    site.excuse(ALARM_CHECKER, "a volume cannot be read for a while");
     return cluster.rng().one_in(3) ? leave_unreadable_volume(site)
                                    : outlast_errors_on_all_nodes(site);
 }

@@ -232,7 +232,7 @@ class StoredBatchesTest {
             through == (batch == 0 ? BATCH_SIZE : 0) && loss.kept_count == LAST - BATCH_SIZE,
             fmt::format("only batch {} is lost, but {} messages after {} are kept", batch,
                         loss.kept_count, through)));
-        site_.leave_guarantees("the operator gives up acknowledged messages");
+        site_.excuse_given_up_messages();
         MORTAR_TRY(client_.manage(
             TOPIC, {.action = wire::ManageAction::GIVE_UP, .lost_through = Sequence(through)}));
         MORTAR_TRY(cluster_.await_healthy());

@@ -6,6 +6,7 @@
 #include "sim/acceptance/kafka_group_client.h"
 #include "sim/acceptance/test_client.h"
 #include "sim/base/phases.h"
+#include "sim/checkers/kafka_checkers.h"
 
 namespace mortar::sim {
 namespace {
@@ -161,7 +162,7 @@ Result<void> accept_corrupt_offsets(Site& site) {
     const std::string directory = partition_folder(offsets_log_of(broker));
     const std::int64_t lost = cluster.rng().between(0, COMMIT_COUNT - 1);
     MORTAR_TRY(site.stop(broker));
-    site.leave_guarantees("the only replica of a commit is corrupted");
+    site.excuse(KAFKA_OFFSETS_CHECKER, "the only replica of a commit is corrupted");
     MORTAR_TRY(corrupt_commit(cluster, broker, directory, group(lost)));
     cluster.start(broker);
     for (int start = 0; start < 2; ++start) {

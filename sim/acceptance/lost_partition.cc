@@ -192,7 +192,7 @@ class LostPartitionTest {
                 (!is_trimmed || through.value + loss.kept_count == values_.size()),
             fmt::format("all outside {} to {} is kept, and not {} messages after {}",
                         first_lost_.value, lost_at_most_.value, loss.kept_count, through.value)));
-        site_.leave_guarantees("the operator gives up acknowledged messages");
+        site_.excuse_given_up_messages();
         wire::Manage request{.action = wire::ManageAction::GIVE_UP,
                              .lost_through = Sequence(through.value - 1)};
         MORTAR_TRY(cluster_.expect(Got(client_.manage(TOPIC, request)).is(ErrorCode::OUT_OF_RANGE),

@@ -298,6 +298,8 @@ class Checker {
     virtual void on_kafka_record_ok(const PubRequest&, const wire::PubResult&) {}
     // A Kafka client is told that the log is committed up to here.
     virtual void on_high_watermark(PartitionKey, Sequence /*last*/) {}
+    // The same, for a client that reads only committed transactions.
+    virtual void on_stable_offset(PartitionKey log, Sequence last) { on_high_watermark(log, last); }
     // --- the broker's lives
     virtual void on_broker_down() {}
     virtual void on_broker_up() {}

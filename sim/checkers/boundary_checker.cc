@@ -21,7 +21,10 @@ class RecordBoundaries final : public Checker {
             note(request.asked, {Kind::RETRY, result.sequence});
     }
     void on_high_watermark(PartitionKey log, Sequence last) override {
-        note(log, {Kind::HIGH_WATERMARK, last});
+        note(log, {Kind::COMMIT, last});
+    }
+    void on_stable_offset(PartitionKey log, Sequence last) override {
+        note(log, {Kind::STABLE, last});
     }
     void on_log_trimmed(std::size_t, PartitionKey log, Sequence through) override {
         note(log, {Kind::START, through});
@@ -74,7 +77,7 @@ class RecordBoundaries final : public Checker {
 
   private:
     // The first four are positions of brokers.
-    enum class Kind : std::uint8_t { COMMIT, HIGH_WATERMARK, START, END, TRIM, READ, SEEK, RETRY };
+    enum class Kind : std::uint8_t { COMMIT, STABLE, START, END, TRIM, READ, SEEK, RETRY };
     struct Position {
         Kind kind = Kind::COMMIT;
         Sequence after;
@@ -121,8 +124,8 @@ class RecordBoundaries final : public Checker {
         switch (position.kind) {
             case Kind::COMMIT:
                 return expect(!is_inside, COMMITS_WHOLE, log, message);
-            case Kind::HIGH_WATERMARK:
-                // At read_committed, ListOffsets gives the last stable offset, which is never below the partition's start.
+            case Kind::STABLE:
+                // The last stable offset is never below the partition's start, which may lie inside a batch.
                 return expect(!is_inside || trims_.contains({log, position.after}), COMMITS_WHOLE,
                               log, message);
             case Kind::START:

@@ -6,6 +6,8 @@
 
 namespace mortar::sim {
 
+inline constexpr int SWITCH_CHECKER = 111;
+
 // It tells the history what compaction has removed.
 std::unique_ptr<Checker> make_compaction_checker(const WorldView& world, const SimWorld& clock,
                                                  LogHistory& history, Violations& violations);

@@ -13,7 +13,7 @@ namespace {
 class SwitchDurable final : public DiskChecker {
   public:
     SwitchDurable(const WorldView& world, std::shared_ptr<DurableLogs> logs, Violations& violations)
-        : DiskChecker(111, violations), world_(world), logs_(std::move(logs)) {}
+        : DiskChecker(SWITCH_CHECKER, violations), world_(world), logs_(std::move(logs)) {}
 
     void on_topic_settings(TopicId topic_id, const TopicSettings&, TopicId companion) override {
         if (companion != TopicId(0)) companions_[topic_id] = companion;

@@ -131,6 +131,11 @@ void Site::end_excuse(int checker) {
     watch_->set_excused(checker, false);
 }
 
+void Site::excuse_given_up_messages() {
+    for (const int checker : {2, 3, 30, 31, 32, 44, 47, 70})
+        excuse(checker, "the operator gives up acknowledged messages");
+}
+
 void Site::note_bad_block(const BrokerNode& broker, const std::string& path) {
     watch_->on_edited(broker, path);
 }

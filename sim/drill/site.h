@@ -32,12 +32,14 @@ class Site {
     DrillScene scene() { return {*cluster_, params_, stacks_, nullptr}; }
     // Gives the brokers a new object store from their next start on.
     std::shared_ptr<SimBucket> add_store();
-    // The script is about to do what no guarantee covers, or to give the cluster a past that the checkers have not seen.
+    // The script is about to give the cluster a past that the checkers have not seen.
     // From then on they judge only the frames, and each disk on its own.
     void leave_guarantees(const std::string& why);
     // The script is about to do something legal that this one checker would take for a violation.
     void excuse(int checker, const std::string& why);
     void end_excuse(int checker);
+    // Excuses the checkers that compare a log with what was acknowledged. Those of leaders, commits and deliveries go on.
+    void excuse_given_up_messages();
     // The script makes a part of that file unreadable for good, which counts as corruption. Edits need no such call.
     void note_bad_block(const BrokerNode& broker, const std::string& path);
     // The checkers have the hooks of the disks and the network, so scripts use these. Null ends the calls.

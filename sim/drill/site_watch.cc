@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "sim/base/checker_names.h"
+#include "sim/checkers/compaction_checker.h"
 #include "sim/checkers/member_checker.h"
 #include "sim/state/checker_allowances.h"
 
@@ -123,6 +124,8 @@ bool SiteWatch::stop_judging_history() {
     std::erase(state_.checkers, nullptr);
     for (const auto& checker : dismissed_)
         set_excused(checker->number(), true);
+    // It is told of each disk, but counts a majority of them.
+    set_excused(SWITCH_CHECKER, true);
     for (const auto& broker : state_.brokers) {
         broker->delivery_observer = nullptr;
         broker->trimmed = nullptr;
@@ -153,7 +156,7 @@ Result<void> SiteWatch::verdict() {
         LogViews& logs = watch_.leaders().logs();
         logs.note(*leader->broker());
         logs.show(*leader, leader->cached_image());
-        if (state_.view.rotten.empty() && logs.are_level()) logs.compare();
+        if (logs.are_level()) logs.compare_intact();
     }
     read_violations();
     if (!violation_) return {};

@@ -514,7 +514,10 @@ bool KafkaTap::on_answered(KafkaTicks ticks, const kafka_wire::ListOffsetsReques
             if (asked->position == kafka_wire::LATEST_TIME) {
                 if (listed.offset < 0) return false;
                 const Sequence last(static_cast<std::uint64_t>(listed.offset));
-                tell([&](Checker& checker) { checker.on_high_watermark(*log, last); });
+                const auto told = request.isolation_level == kafka_wire::READ_COMMITTED
+                                      ? &Checker::on_stable_offset
+                                      : &Checker::on_high_watermark;
+                tell([&](Checker& checker) { (checker.*told)(*log, last); });
             }
             const bool stops_at_stable =
                 has_transactions_ && request.isolation_level == kafka_wire::READ_COMMITTED;

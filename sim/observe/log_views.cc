@@ -205,13 +205,23 @@ std::string LogViews::describe() const {
 }
 
 void LogViews::compare() {
+    for (const auto& [key, last] : last_sequences_)
+        compare(key, last);
+}
+
+void LogViews::compare_intact() {
     for (const auto& [key, last] : last_sequences_) {
-        std::vector<ReplicaLog> logs;
-        for (BrokerNode* broker : present_brokers(brokers_))
-            logs.push_back({broker->index(), &durable_copy(*broker, key).log.records()});
-        for (auto& checker : checkers_)
-            checker->on_replica_logs(key, last, logs);
+        if (std::ranges::none_of(brokers_, [&](const auto& each) { return is_rotten(*each, key); }))
+            compare(key, last);
     }
+}
+
+void LogViews::compare(PartitionKey key, Sequence last) {
+    std::vector<ReplicaLog> logs;
+    for (BrokerNode* broker : present_brokers(brokers_))
+        logs.push_back({broker->index(), &durable_copy(*broker, key).log.records()});
+    for (auto& checker : checkers_)
+        checker->on_replica_logs(key, last, logs);
 }
 
 }  // namespace mortar::sim

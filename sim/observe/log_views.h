@@ -39,6 +39,8 @@ class LogViews {
     std::string describe() const;
     // Shows all copies side by side, up to what was shown last.
     void compare();
+    // The same for the logs of which no replica has been corrupted.
+    void compare_intact();
 
   private:
     using Records = std::map<std::uint64_t, SeenRecord>;
@@ -49,6 +51,7 @@ class LogViews {
     };
     enum class Reader : std::uint8_t { SHOWN, DURABLE };
 
+    void compare(PartitionKey key, Sequence last);
     // Read again from the first segment that has changed.
     const Copy& copy_in(const Image& image, std::size_t broker, Reader reader,
                         PartitionKey key) const;

@@ -8,11 +8,8 @@ namespace {
 
 constexpr const char* KAFKA_GROUP = "readers";
 
-void with_kafka_listener(BrokerOptions& options) {
-    Config& config = options.config;
-    config.listen_kafka = "0.0.0.0:" + std::to_string(KAFKA_PORT);
-    config.advertise_kafka = kafka_address(config.node_id.value - 1u, config.peers.size());
-    config.kafka_initial_rebalance_delay_ms = 0;
+void without_rebalance_delay(BrokerOptions& options) {
+    options.config.kafka_initial_rebalance_delay_ms = 0;
 }
 
 // Returns the only member of a stable group.
@@ -32,7 +29,7 @@ Result<kafka_wire::MemberClaim> form_kafka_group(DrillCluster& cluster, KafkaGro
 Result<void> join_beside_a_dead_kafka_member(Site& site) {
     constexpr Duration SESSION_TIMEOUT = seconds(2);
     DrillCluster& cluster = site.cluster();
-    MORTAR_TRY(start_for_script(site, with_kafka_listener));
+    MORTAR_TRY(start_for_script(site, without_rebalance_delay));
     KafkaGroupClient kafka(cluster);
     MORTAR_TRY(form_kafka_group(cluster, kafka, SESSION_TIMEOUT));
     const MonoTime last_heard = cluster.world().now();
@@ -47,7 +44,7 @@ Result<void> join_beside_a_dead_kafka_member(Site& site) {
 
 Result<void> lose_power_after_the_last_kafka_member_left(Site& site) {
     DrillCluster& cluster = site.cluster();
-    MORTAR_TRY(start_for_script(site, with_kafka_listener));
+    MORTAR_TRY(start_for_script(site, without_rebalance_delay));
     KafkaGroupClient kafka(cluster);
     // A group without offsets may be removed once it is empty.
     MORTAR_TRY(kafka.commit(KAFKA_GROUP, SCRIPT_TOPIC, 1));

@@ -1,5 +1,6 @@
 #include "sim/regression/regression.h"
 
+#include <algorithm>
 #include <array>
 
 #include "sim/acceptance/acceptance.h"
@@ -56,6 +57,10 @@ constexpr auto REGRESSION_SCRIPTS = std::to_array<Result<void> (*)(Site&)>({
 });
 static_assert(REGRESSION_SCRIPTS.size() == REGRESSION_NAMES.size());
 
+constexpr std::array KAFKA_SCRIPTS = {join_beside_a_dead_kafka_member,
+                                      lose_power_after_the_last_kafka_member_left,
+                                      compact_during_a_clean_restart};
+
 }  // namespace
 
 Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillScene& scene) {
@@ -67,7 +72,10 @@ Result<std::uint64_t> run_regression_script(std::uint64_t number, const DrillSce
     if (scene.cluster.brokers().size() != node_count)
         return make_error(ErrorCode::INVALID_ARGUMENT,
                           "it needs --nodes " + std::to_string(node_count));
-    return run_on_quiet_site(scene, script);
+    std::map<std::string, std::uint64_t> pins(scene.params.all().begin(), scene.params.all().end());
+    if (std::ranges::contains(KAFKA_SCRIPTS, script)) pins["kafka"] = 1;
+    const Params params(0, pins);
+    return run_on_quiet_site({scene.cluster, params, scene.stacks, nullptr}, script);
 }
 
 }  // namespace mortar::sim

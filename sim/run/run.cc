@@ -12,6 +12,7 @@
 #include "sim/base/personality.h"
 #include "sim/base/phases.h"
 #include "sim/base/rare_events.h"
+#include "sim/image/seen_record.h"
 #include "sim/run/cluster_copy.h"
 #include "sim/run/ending.h"
 #include "sim/run/forced_recovery.h"
@@ -29,6 +30,16 @@
 
 namespace mortar::sim {
 namespace {
+
+bool has_corrupt_batch(const SimDisk& disk, const std::string& path) {
+    for (const ByteRange& batch :
+         find_spanning_records(disk.durable_read_part(path, 0, UINT32_MAX))) {
+        for (const std::uint64_t offset : disk.corrupt_offsets(path)) {
+            if (offset >= batch.begin && offset < batch.end) return true;
+        }
+    }
+    return false;
+}
 
 constexpr Duration WALL_JUMP_MAX = seconds(24 * 3600);
 constexpr Duration FIRST_LEADER_PATIENCE = seconds(15);
@@ -217,6 +228,8 @@ class Run {
         state_.tell(broker.name() + " rots: " + path);
         old_images_.on_rot(broker);
         budget_.on_rot(broker);
+        MORTAR_SOMETIMES(path.ends_with(".seg") && has_corrupt_batch(broker.node().disk(), path),
+                         "nemesis: a stored batch is corrupted");
         corruptions_.on_corrupted(broker, path);
     }
 

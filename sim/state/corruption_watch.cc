@@ -1,22 +1,8 @@
 #include "sim/state/corruption_watch.h"
 
-#include "core/base/assert.h"
 #include "sim/image/salvaged_records.h"
 
 namespace mortar::sim {
-namespace {
-
-bool has_corrupt_batch(const SimDisk& disk, const std::string& path) {
-    for (const ByteRange& batch :
-         find_spanning_records(disk.durable_read_part(path, 0, UINT32_MAX))) {
-        for (const std::uint64_t offset : disk.corrupt_offsets(path)) {
-            if (offset >= batch.begin && offset < batch.end) return true;
-        }
-    }
-    return false;
-}
-
-}  // namespace
 
 CorruptionWatch::CorruptionWatch(RunState& state)
     : state_(state), corruptions_(state.view.corruptions) {
@@ -32,8 +18,6 @@ void CorruptionWatch::before_corruption(std::size_t broker, const std::string& p
 }
 
 void CorruptionWatch::on_corrupted(BrokerNode& broker, const std::string& path) {
-    MORTAR_SOMETIMES(path.ends_with(".seg") && has_corrupt_batch(broker.node().disk(), path),
-                     "nemesis: a stored batch is corrupted");
     if (path.ends_with(".seg")) {
         corruptions_.salvaged(broker.index())
             ->exclude_misdirected(path,

@@ -27,7 +27,7 @@ std::byte defined_flags(testing::Reencoder reencode) {
     const testing::Reencoder read = testing::reencode_with_long_ids<wire::decode_read>;
     const testing::Reencoder describe = testing::reencode_request<wire::decode_describe>;
     const testing::Reencoder locate = testing::reencode_with_long_ids<wire::decode_locate>;
-    if (reencode == read) return std::byte{0b11101};
+    if (reencode == read) return std::byte{0b111101};
     return reencode == describe || reencode == locate ? std::byte{0b101} : std::byte{0b1};
 }
 

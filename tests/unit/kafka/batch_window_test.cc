@@ -52,6 +52,16 @@ TEST_F(BatchWindow, starts_each_generation_at_zero_and_fences_earlier_ones) {
     EXPECT_EQ(send(1, 0, 2), Kind::FENCED);
 }
 
+TEST_F(BatchWindow, reports_a_generation_that_a_marker_began_as_one_without_a_batch) {
+    ASSERT_EQ(send(1, 0, 0), Kind::NEXT);
+    ASSERT_EQ(windows.progress().size(), 1U);
+    EXPECT_EQ(windows.progress().front().last_number, 1U);
+    windows.on_marker(ProducerId(1), 1);
+    ASSERT_EQ(windows.progress().size(), 1U);
+    EXPECT_EQ(windows.progress().front().generation, 1);
+    EXPECT_EQ(windows.progress().front().last_number, UINT32_MAX);
+}
+
 TEST_F(BatchWindow, lets_a_forgotten_producer_go_on_and_wraps_its_numbers) {
     for (std::uint64_t producer = 1; producer <= BATCH_PRODUCER_COUNT_MAX + 1; ++producer)
         ASSERT_EQ(send(producer, 0, 0), Kind::NEXT);

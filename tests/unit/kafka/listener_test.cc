@@ -192,11 +192,14 @@ class Client {
         EXPECT_FALSE(in.failed());
         return names;
     }
-    void replace_topic() {
+    void send_deletion() {
         send(ApiKey::DELETE_TOPICS, 0, [](Writer& out) {
             write_topic(out);
             out.i32(1000);
         });
+    }
+    void replace_topic() {
+        send_deletion();
         EXPECT_FALSE(receive().failed());
         EXPECT_EQ(use_topic(), 4);
     }
@@ -222,6 +225,23 @@ class Client {
         });
         Reader in = receive();
         return std::get<Code>(std::tuple{in.i32(), in.i32(), Code{in.i16()}});
+    }
+    // For every operation on topic t.
+    Code add_acl(const std::string& user, bool is_denial) {
+        send(ApiKey::CREATE_ACLS, 1, [&](Writer& out) {
+            out.count(1);
+            out.i8(2);  // a topic
+            out.string("t");
+            out.i8(3);  // literal
+            out.string("User:" + user);
+            out.string("*");
+            out.i8(2);  // all operations
+            out.i8(is_denial ? 2 : 3);
+        });
+        Reader in = receive();
+        const std::tuple fields{in.i32(), in.i32(), Code{in.i16()}};
+        EXPECT_FALSE(in.failed());
+        return std::get<Code>(fields);
     }
 
   private:
@@ -319,9 +339,9 @@ class KafkaCertificateLogin : public KafkaListener {
         world.run_for(seconds(5));
     }
 
-    Client connect_as(Fiber& fiber, const std::string& user) {
+    Client connect_as(Fiber& fiber, const std::string& user, std::size_t node = 1) {
         certificates.next = {true, user};
-        Client client(fiber, app.env(), name(1));
+        Client client(fiber, app.env(), name(node));
         pause(fiber, milliseconds(100));
         return client;
     }
@@ -330,11 +350,31 @@ class KafkaCertificateLogin : public KafkaListener {
     std::deque<testing::CertifyingNet> nets;
 };
 
-TEST_F(KafkaCertificateLogin, the_leader_checks_the_user_of_a_forwarded_change) {
+TEST_F(KafkaCertificateLogin, gives_the_rights_of_its_user) {
     run([&](Fiber& fiber) {
         EXPECT_EQ(connect_as(fiber, "stranger").use_topic(), 0);
         EXPECT_EQ(brokers[0]->catalog().find_topic("t"), nullptr);
         EXPECT_EQ(connect_as(fiber, "admin").use_topic(), 4);
+    });
+}
+
+TEST_F(KafkaCertificateLogin, the_leader_checks_the_user_of_a_forwarded_change) {
+    run([&](Fiber& fiber) {
+        Client admin = connect_as(fiber, "admin", 0);
+        ASSERT_EQ(admin.use_topic(), 4);
+        ASSERT_EQ(admin.add_acl("owner", false), Code::NONE);
+        Client owner = connect_as(fiber, "owner");
+        sim::PathFault slow;
+        slow.latency = milliseconds(200);
+        world.network().break_path(*nodes[1], *nodes[0], slow);
+        // The follower's audit line shows that it has allowed the deletion.
+        const std::size_t started_count = count_lines("started");
+        owner.send_deletion();
+        while (count_lines("started") == started_count)
+            pause(fiber, milliseconds(1));
+        ASSERT_EQ(admin.add_acl("owner", true), Code::NONE);
+        pause(fiber, seconds(2));
+        EXPECT_NE(brokers[0]->catalog().find_topic("t"), nullptr);
     });
 }
 

@@ -160,5 +160,16 @@ TEST_F(CompactedHistory, a_misdirected_batch_beyond_the_end_is_no_part_of_the_lo
     EXPECT_EQ(broken(), "the last value of a key stays");
 }
 
+TEST_F(CompactedHistory, a_misdirected_batch_beyond_the_end_replaces_no_value) {
+    constexpr std::uint64_t KEY = 7;
+    constexpr std::uint64_t OTHER_KEY = 8;
+    store(1, KEY);
+    store(2, OTHER_KEY);
+    store(3, KEY).span = {.first = 1, .last = 3};
+    store_pass(1);
+    switch_readers(1);
+    EXPECT_EQ(broken(), "the last value of a key stays");
+}
+
 }  // namespace
 }  // namespace mortar::sim::legal_histories_test

@@ -3,6 +3,8 @@
 
 #include <cstdlib>
 
+#include "core/log/journal_format.h"
+#include "core/log/whole_file.h"
 #include "core/node/disk_monitor.h"
 #include "tests/unit/storage/image_cluster.h"
 
@@ -136,6 +138,12 @@ TEST(Migration, keeps_a_used_journal_when_an_old_identity_file_is_put_back) {
     const SavedImage image = first_image(1, 1);
     ImageCluster cluster(image);
     const ByteVector identity = cluster.node(0).disk().durable_read("identity").value();
+    cluster.start_all();
+    cluster.expect_whole();
+    // As long as the journal has all of its files, a new manifest would do no harm.
+    const std::string second = join_path(JOURNAL_DIRECTORY, journal_file_name(2));
+    ASSERT_TRUE(cluster.run_until([&] { return !cluster.node(0).disk().cached_read(second); }));
+    cluster.crash(0, sim::PowerImage{sim::PowerImage::Kind::ALL});
     cluster.start_all();
     cluster.expect_whole();
     cluster.cut_power_under_load(10);

@@ -66,6 +66,7 @@ TEST_F(Sweep, spares_an_upload_whose_record_is_still_to_come) {
 }
 
 TEST_F(Sweep, takes_the_objects_of_other_terms_after_the_delay_and_spares_other_names) {
+    cluster.adjust = [](BrokerOptions& options) { options.tier.sweep_interval = seconds(1); };
     begin();
     cluster.publish(100);
     ASSERT_TRUE(cluster.drain());
@@ -81,7 +82,9 @@ TEST_F(Sweep, takes_the_objects_of_other_terms_after_the_delay_and_spares_other_
     name.owner.front() = ~name.owner.front();
     spared.push_back(plant(name));
     const auto exists = [this](const std::string& each) { return bucket->find(each) != nullptr; };
-    ASSERT_TRUE(run_until([&] { return cluster.status().leader->sweep_count > 0; }));
+    // A sweep that is under way may have listed the objects already.
+    const std::uint64_t sweep_count = cluster.status().leader->sweep_count;
+    ASSERT_TRUE(run_until([&] { return cluster.status().leader->sweep_count > sweep_count + 1; }));
     EXPECT_TRUE(std::ranges::all_of(abandoned, exists));
     EXPECT_TRUE(run_until([&] { return std::ranges::none_of(abandoned, exists); }));
     world.run_for(seconds(30));
@@ -137,6 +140,9 @@ TEST_F(Needs, an_election_delays_no_deletion) {
         cluster.start(leader);
         world.run_for(seconds(5));
     }
+    // The list of a leader that stays away is recognized by its term alone.
+    cluster.kill(cluster.leader());
+    world.run_for(seconds(5));
     cluster.delete_topic();
     EXPECT_TRUE(empties_within(DELETE_DELAY + seconds(5)));
     EXPECT_LE(bucket->objects().size(), 2U);

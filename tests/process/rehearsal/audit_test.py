@@ -77,12 +77,12 @@ class AuditTest(unittest.TestCase):
             audit.start("a", job, 0)
         audit.acknowledge("a", 0)
         audit.acknowledge("c", 0)
-        audit.check_dead_letters([poison])
+        audit.check_dead_letters([("1", poison), ("2", poison)])
         self.assertEqual((self.found, audit.unread_by("b"), audit.unread_by("c")), ([], 0, 2))
         audit.start("b", 0, 1)
         audit.acknowledge("b", 0)
-        for letters in ([], [0, poison], [poison, poison]):
-            audit.check_dead_letters(letters)
+        for jobs in ([], [0, poison], [poison, poison]):
+            audit.check_dead_letters([("1", poison), *(("2", job) for job in jobs)])
         self.assertEqual(self.found, ["job delivered early", "settled job returned", *["wrong dead letters"] * 3])
 
 

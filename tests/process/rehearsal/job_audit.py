@@ -46,8 +46,15 @@ class JobAudit:
         with self.lock:
             return len(self.published - self.started[self.groups[worker]])
 
-    def check_dead_letters(self, letters: list[int]) -> None:
-        """Of the native group, in which only poison jobs use up their attempts."""
-        if sorted(letters) != (expected := sorted(filter(is_poison, self.published))):
-            self.report("wrong dead letters", f"there are {len(letters)} for {len(expected)} poison jobs; these differ: "
-                        f"{sorted(set(letters) ^ set(expected))[:5]}")
+    def check_dead_letters(self, letters: list[tuple[str, int]]) -> None:
+        """Each letter is a group's id and a job. In every group, only poison jobs use up their attempts."""
+        by_group: dict[str, list[int]] = collections.defaultdict(list)
+        for group_id, job in letters:
+            by_group[group_id].append(job)
+        expected = sorted(filter(is_poison, self.published))
+        if expected and len(by_group) != (group_count := len(set(self.groups.values()))):
+            self.report("wrong dead letters", f"{len(by_group)} groups have some, and {group_count} got poison jobs")
+        for group_id, jobs in by_group.items():
+            if sorted(jobs) != expected:
+                self.report("wrong dead letters", f"group {group_id} has {len(jobs)} for {len(expected)} poison jobs; these differ: "
+                            f"{sorted(set(jobs) ^ set(expected))[:5]}")

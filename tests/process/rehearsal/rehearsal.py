@@ -45,7 +45,7 @@ is away for {STORE_OUTAGE_S} s. One topic keeps its old records only in that sto
   - another is doubled without a lost connection, a lost leader or the client's own deadline;
   - a transaction is refused or torn, an aborted record is delivered, or a compacted topic loses a last value or does not shrink;
   - a job of the work queue, which native and librdkafka workers of three speeds share, is lost, comes before it is due, or returns
-    after its acknowledgement, or the dead letters are not exactly the poison jobs;
+    after its acknowledgement, or a group's dead letters are not exactly the poison jobs;
   - no record was read from the object store or from a follower, or health hides the store's outage;
   - a node exits, or uses more disk or memory than the manual says;
   - a client gets no result for longer than --pause-max.

@@ -66,6 +66,6 @@ class WorkQueue(Topic):
                 self.report("jobs not delivered", f"the group of {worker.name} lacks {unread:,}")
             if worker.count == 0:
                 self.report("a worker got no job", worker.name)
-        letters = self.cluster.cli("dlq", "list", self.name).splitlines()
-        # The third column is the job's sequence, which is 1 for job 0.
-        self.audit.check_dead_letters([int(letter.split("\t")[2]) - 1 for letter in letters])
+        rows = [line.split("\t") for line in self.cluster.cli("dlq", "list", self.name).splitlines()]
+        # The third column is the job's sequence, which is 1 for job 0, and the fourth is the group's id.
+        self.audit.check_dead_letters([(row[3], int(row[2]) - 1) for row in rows])

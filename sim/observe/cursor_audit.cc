@@ -60,13 +60,16 @@ void CursorAudit::on_cursor(const Position& position, std::uint64_t group, std::
     }
     for (const auto& [sequence, message] : cursor.unsettled) {
         const auto last = last_due_times.find(sequence);
-        if (message.next != model::Next::WAIT || last == last_due_times.end() ||
-            message.due_unix_ms == last->second.second)
-            continue;
+        if (message.next != model::Next::WAIT || last == last_due_times.end()) continue;
+        const auto& [deferred_at, due_unix_ms] = last->second;
+        // This disk may lack the end of the previous generation, in which the message came due and was deferred again.
+        const bool may_be_deferred_again = deferred_at.generation < position.generation &&
+                                           due_unix_ms <= position.written_unix_ms &&
+                                           due_unix_ms < message.due_unix_ms;
+        if (message.due_unix_ms == due_unix_ms || may_be_deferred_again) continue;
         finding_ = Seen{fmt::format(
             "in generation {}, that of group {} and partition {} has sequence {} due at {}, not {}",
-            position.generation, group, partition, sequence, message.due_unix_ms,
-            last->second.second)};
+            position.generation, group, partition, sequence, message.due_unix_ms, due_unix_ms)};
     }
     std::erase_if(recent, [&position](const Entries& each) { return each.position < position; });
 }

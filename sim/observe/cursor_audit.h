@@ -14,6 +14,7 @@ class CursorAudit {
         std::uint64_t generation = 0;
         std::uint64_t record = 0;
         std::uint64_t event = 0;
+        std::uint64_t written_unix_ms = 0;  // the record's timestamp
         auto operator<=>(const Position&) const = default;
     };
 

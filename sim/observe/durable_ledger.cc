@@ -163,7 +163,8 @@ void DurableLedger::Disk::read_on(const Image& image) {
         const std::uint64_t generation = std::strtoull(name.c_str(), nullptr, 10);
         const auto on_value = [this, generation](const SeenRecord& record, ByteSpan value) {
             add(record.leader_epoch, value,
-                CursorAudit::Position{record.leader_epoch, generation, record.sequence});
+                CursorAudit::Position{record.leader_epoch, generation, record.sequence, 0,
+                                      record.timestamp_unix_ms});
         };
         const std::string directory = LEDGER_DIRECTORY + ("/" + name);
         (void)logs.try_emplace(name, directory, on_value).first->second.advance(image);

@@ -1,6 +1,7 @@
 // The observer of the delivery ledger counts the entries that were synced, and no others.
 #include "sim/observe/durable_ledger.h"
 
+#include "core/ledger/cursor.h"
 #include "core/log/partition_log.h"
 #include "core/log/tail_cache.h"
 #include "sim/acceptance/test_client.h"
@@ -92,6 +93,33 @@ TEST_F(CompactedLedger, still_counts_for_the_entries_of_an_earlier_term) {
     ASSERT_TRUE(cluster.await("a compaction", seconds(30), [&] { return !is_on_disks(); }).ok());
     EXPECT_TRUE(ledger.is_on_majority(epoch, ack));
     EXPECT_FALSE(ledger.is_on_majority(epoch + 1, ack));
+}
+
+// The audit has seen one entry, in generation 1, which defers the message until 1000.
+bool accepts_cursor(std::uint64_t generation, std::uint64_t written_unix_ms,
+                    std::uint64_t due_unix_ms) {
+    CursorAudit audit;
+    audit.on_entries({1, 1, 1},
+                     {.type = model::LedgerEntry::Type::DEFER,
+                      .group = 1,
+                      .sequence = 1,
+                      .next = model::Next::WAIT,
+                      .due_unix_ms = 1000},
+                     1);
+    Cursor cursor;
+    cursor.defer(Sequence(1), 1, 0, due_unix_ms);
+    ByteVector bytes;
+    cursor.encode(bytes);
+    audit.on_cursor({1, generation, 2, 0, written_unix_ms}, 1, 0, bytes);
+    return !audit.take_finding();
+}
+
+TEST(CursorDueTime, may_be_later_only_if_an_unseen_entry_can_have_deferred_the_message_again) {
+    EXPECT_TRUE(accepts_cursor(2, 999, 1000));
+    EXPECT_TRUE(accepts_cursor(2, 1000, 3000));
+    EXPECT_FALSE(accepts_cursor(2, 999, 3000));
+    EXPECT_FALSE(accepts_cursor(1, 1000, 3000));
+    EXPECT_FALSE(accepts_cursor(2, 1000, 999));
 }
 
 }  // namespace

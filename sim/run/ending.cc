@@ -11,6 +11,33 @@
 #include "sim/workload/progress_workload.h"
 
 namespace mortar::sim {
+namespace {
+
+using LocalStarts = std::map<PartitionKey, Sequence>;
+
+LocalStarts local_starts_of(const ObjectWatch& objects) {
+    LocalStarts starts;
+    for (const auto& [log, partition] : objects.partitions())
+        starts[log] = partition.state.local_after;
+    return starts;
+}
+
+// The most objects that the local start of any one partition has passed since then.
+std::int64_t most_objects_freed(const ObjectWatch& objects, const LocalStarts& before) {
+    std::int64_t most = 0;
+    for (const auto& [log, partition] : objects.partitions()) {
+        const auto found = before.find(log);
+        const std::uint64_t after = found == before.end() ? 0 : found->second.value;
+        std::int64_t count = 0;
+        for (const auto& [index_record, entry] : partition.entries) {
+            if (entry.last > after && entry.last <= partition.state.local_after.value) ++count;
+        }
+        most = std::max(most, count);
+    }
+    return most;
+}
+
+}  // namespace
 
 void Ending::run() {
     heal_and_drain();
@@ -84,9 +111,18 @@ void Ending::judge_object_storage() {
         BrokerNode* leading = leaders_.leader();
         return leading != nullptr && state_.tier->is_tidy(leading->broker()->catalog());
     };
-    const MonoTime limit = state_.world.now() + REMOVED_WITHIN;
-    while (!state_.violations.any() && state_.world.now() < limit && !is_tidy())
+    // The objects of a partition are proved one at a time, each by two requests in a row, which take up to 1.5 times the store's
+    // latency. Only objects whose records have left the disks extend the limit, so a stalled broker gains nothing.
+    const Duration proof_time =
+        milliseconds(static_cast<std::int64_t>(state_.params["store_latency_ms"])) * 3;
+    const LocalStarts starts = local_starts_of(state_.tier->objects());
+    const MonoTime base_limit = state_.world.now() + REMOVED_WITHIN;
+    MonoTime limit = base_limit;
+    while (!state_.violations.any() && state_.world.now() < limit && !is_tidy()) {
         state_.run_while([] { return true; }, std::min(limit, state_.world.now() + VIEW_EVERY * 2));
+        if (state_.world.now() >= limit)
+            limit = base_limit + proof_time * most_objects_freed(state_.tier->objects(), starts);
+    }
     if (state_.violations.any()) return;
     judge_liveness(leaders_.leader() != nullptr, "a calm cluster has a leader", "nobody leads");
     if (!state_.violations.any()) state_.tier->judge_tidy(leaders_.leader()->broker()->catalog());

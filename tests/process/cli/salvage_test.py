@@ -241,6 +241,12 @@ class Intact(Case):
 
 
 class Damaged(Case):
+    def produce(self, topic, values, *options):
+        """What survives depends on where a segment's writes end. The journal's first write-back comes 3 s after a start, and would
+        split them at a random record. The next comes 30 s later."""
+        wait_until(lambda: len(list(self.data.glob("journal/*.jnl"))) == 1, "the first write-back")
+        super().produce(topic, values, *options)
+
     def start_with(self, values):
         self.start("orders")
         self.produce("orders", values)

@@ -123,20 +123,26 @@ class ImageCluster::Client {
         consumer_.emplace(env_, link_options(), client::ConsumerOptions{"orders", "billing"});
         consumer_->start();
         std::set<MessagePlace> delivered;
-        while (true) {
-            const auto message =
-                consumer_->next(fiber, env_.clock.now() + seconds(owed.empty() ? 1 : 60));
-            if (!message.ok()) break;
-            const MessagePlace place{"orders", message->partition.value, message->sequence.value};
-            EXPECT_FALSE(told_.settled.contains(place)) << describe_place(place);
-            EXPECT_TRUE(message->value == told_.values[place]) << describe_place(place);
-            consumer_->ack(*message);
-            delivered.insert(place);
-            owed.erase(place);
+        // An ACK can be lost with its connection. Its message then comes again, unless the ACK was stored.
+        for (Duration patience = seconds(1);; patience = seconds(60)) {
+            std::uint64_t ack_count = consumer_->stats().acked;
+            while (true) {
+                const auto message = consumer_->next(
+                    fiber, env_.clock.now() + (owed.empty() ? patience : seconds(60)));
+                if (!message.ok()) break;
+                const MessagePlace place{"orders", message->partition.value,
+                                         message->sequence.value};
+                EXPECT_FALSE(told_.settled.contains(place)) << describe_place(place);
+                EXPECT_TRUE(message->value == told_.values[place]) << describe_place(place);
+                consumer_->ack(*message);
+                ++ack_count;
+                delivered.insert(place);
+                owed.erase(place);
+            }
+            ASSERT_TRUE(owed.empty()) << describe_place(*owed.begin()) << " was not delivered";
+            ASSERT_TRUE(consumer_->flush(fiber, NEVER).ok());
+            if (consumer_->stats().acked >= ack_count) break;
         }
-        ASSERT_TRUE(owed.empty()) << describe_place(*owed.begin()) << " was not delivered";
-        ASSERT_TRUE(consumer_->flush(fiber, NEVER).ok());
-        ASSERT_GE(consumer_->stats().acked, delivered.size());
         consumer_->close(fiber);
         for (const MessagePlace& place : delivered) {
             told_.rejected.erase(place);

@@ -15,6 +15,7 @@ from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 from cluster_case import ClusterCase
+from local_broker import wait_for_first_write_back
 from local_cluster import wait_until
 
 BAD_BLOCK_LIBRARY = str(Path(sys.argv.pop(1)).resolve())
@@ -120,18 +121,16 @@ class OneNode(PartsCase):
 
     def test_a_journal_copied_from_the_running_node_is_refused(self):
         progress = self.node.data / "replica/progress"
+        wait_for_first_write_back(self.node.data)
         shutil.copytree(self.node.data / "journal", self.spare(self.node))
         self.publish(lines("second", 300))
-        wait_until(lambda: progress.exists() and (305).to_bytes(8, "big") in progress.read_bytes() or
-                   (305).to_bytes(8, "big") in (self.node.data / "journal/manifest").read_bytes(), "the saved progress")
+        wait_until(lambda: progress.exists() and (305).to_bytes(8, "big") in progress.read_bytes(), "the saved progress")
         self.node.kill()
         self.swap(self.node, "journal")
         self.node.start()
-        wait_until(lambda: self.node.process.poll() is not None or self.node.status().get("status") == "healthy", "the end of the start")
-        # If it runs, the records had already been written to their segment.
-        if self.node.process.poll() is not None:
-            self.assertIn("is an old copy", self.node.log.read_text())
-            self.swap(self.node, "journal")
+        wait_until(lambda: self.node.process.poll() is not None, "the end of the start")
+        self.assertIn("is an old copy", self.node.log.read_text())
+        self.swap(self.node, "journal")
         self.expect_service()
 
     def test_a_loss_is_accepted_once(self):

@@ -82,8 +82,9 @@ class Refusals(RefusalCase):
                 client.expect(pub(topic, b"v" * 3000, partition=partition))
             client.expect(ack(client.fetch(client.subscribe(name, topic, 2), 1)[0]))
         if in_segments:
-            # Four partitions and the ledger are in their segments when the first journal file is freed.
-            wait_until(lambda: not (self.data / "journal/00000000000000000001.jnl").exists(), "the end of the first journal file")
+            counts = {"topics/[13]/*/*.seg": 4, "topics/65535/1/*.seg": 1, "journal/*.jnl": 1}
+            wait_until(lambda: all(len(list(self.data.glob(files))) == count for files, count in counts.items()),
+                       "the write-back of four partitions and the ledger")
         self.broker.kill()
 
     def test_a_bad_config(self):

@@ -17,7 +17,7 @@ import unittest
 TESTS = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(TESTS / "process/lib"), str(TESTS / "process/broker")]
 import format2_fixture as fixture
-from local_broker import LocalBroker, wait_until
+from local_broker import LocalBroker, wait_for_first_write_back, wait_until
 from released_cursor_test import crc32c
 
 JOURNAL = "journal/00000000000000000003.jnl"
@@ -242,6 +242,7 @@ class DumpDirectory(unittest.TestCase):
         self.addCleanup(broker.close)
         broker.start()
         broker.cli("topics", "create", "t", "--partitions", "4")
+        wait_for_first_write_back(broker.data)
         values = ["first", "x" * 20_000]
         for value in values:
             (self.root / "line").write_text(f"key:{value}\n")

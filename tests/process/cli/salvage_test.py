@@ -18,6 +18,7 @@ TESTS = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TESTS / "process/lib"))
 import format2_fixture as fixture
 import truncated_cluster
+from local_broker import wait_for_first_write_back
 from local_cluster import LocalCluster, wait_until
 
 BIN = Path(sys.argv.pop(1)).resolve()
@@ -242,9 +243,7 @@ class Intact(Case):
 
 class Damaged(Case):
     def produce(self, topic, values, *options):
-        """What survives depends on where a segment's writes end. The journal's first write-back comes 3 s after a start, and would
-        split them at a random record. The next comes 30 s later."""
-        wait_until(lambda: len(list(self.data.glob("journal/*.jnl"))) == 1, "the first write-back")
+        wait_for_first_write_back(self.data)
         super().produce(topic, values, *options)
 
     def start_with(self, values):

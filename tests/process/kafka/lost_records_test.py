@@ -13,6 +13,7 @@ from transactions_test import TransactionCase
 
 # isort: split
 from batches import TRANSACTIONAL, batch
+from local_broker import wait_for_first_write_back
 from log_requests import one, only_partition
 from relay import Relay
 
@@ -154,6 +155,7 @@ class SingleNode(LossCase):
 
     def test_a_later_commit_does_not_cover_an_aborted_transaction(self):
         self.start_with_topics()
+        wait_for_first_write_back(self.node.data)
         producer = self.init()
         for value, commit in ("aborted", False), ("lost", True), ("kept", True):
             self.send(producer, value)

@@ -43,6 +43,12 @@ def wait_until(condition, what, seconds=PATIENCE_SECONDS):
     return result
 
 
+def wait_for_first_write_back(data: pathlib.Path) -> None:
+    """A node writes its journal back to the segments 3 s after it starts, and then every 30 s. A test that depends on which file has
+    a record, or on where a write ends, waits for this before it produces."""
+    wait_until(lambda: len(list(data.glob("journal/*.jnl"))) == 1, "the first write-back")
+
+
 def start_mortal(command: list[Any], **options: Any) -> subprocess.Popen[bytes]:
     """Like Popen, but the kernel kills the program when this process ends, however it ends."""
     start = functools.partial(subprocess.Popen, ["setpriv", "--pdeathsig", "KILL", *command], **options)

@@ -13,7 +13,7 @@ import unittest.mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 from held_cluster import Client, HeldCluster, files_with, wait_until
-from local_broker import LocalBroker
+from local_broker import LocalBroker, wait_for_first_write_back
 from young_topic_test import expect_delivered
 
 BLOCK = 4096
@@ -127,8 +127,8 @@ class LostTail(unittest.TestCase):
             wait_until(lambda: (b.data / "identity").read_text().split()[2] == "6", "B has the newest storage format")
             cluster.create_topic(TOPIC)
             cluster.publish(TOPIC, b"first")
-            # A manifest that covers the write would reveal its loss by itself. After the first cleaning, the next is 30 s away.
-            wait_until(lambda: not (b.data / "journal/00000000000000000001.jnl").exists(), "B has cleaned its journal")
+            # A manifest that covers the write would reveal its loss by itself. After the first write-back, the next is 30 s away.
+            wait_for_first_write_back(b.data)
             wait_until(lambda: c.segments_with(b"first"), "C has the first record")
             cluster.kill_nodes(c)
             topic, expected = act(cluster)

@@ -126,6 +126,7 @@ class ImageCluster::Client {
         // An ACK can be lost with its connection. Its message then comes again, unless the ACK was stored.
         for (Duration patience = seconds(1);; patience = seconds(60)) {
             std::uint64_t ack_count = consumer_->stats().acked;
+            std::optional<std::uint64_t> first_session;
             while (true) {
                 const auto message = consumer_->next(
                     fiber, env_.clock.now() + (owed.empty() ? patience : seconds(60)));
@@ -136,12 +137,16 @@ class ImageCluster::Client {
                 EXPECT_TRUE(message->value == told_.values[place]) << describe_place(place);
                 consumer_->ack(*message);
                 ++ack_count;
+                if (!first_session) first_session = message->session;
                 delivered.insert(place);
                 owed.erase(place);
             }
             ASSERT_TRUE(owed.empty()) << describe_place(*owed.begin()) << " was not delivered";
             ASSERT_TRUE(consumer_->flush(fiber, NEVER).ok());
             if (consumer_->stats().acked >= ack_count) break;
+            const client::Link& link = consumer_->link();
+            ASSERT_TRUE(!link.is_up() || link.session() != first_session)
+                << "an ACK is not confirmed, although its connection is open";
         }
         consumer_->close(fiber);
         for (const MessagePlace& place : delivered) {
